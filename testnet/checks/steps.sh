@@ -240,7 +240,7 @@ e2e() { # SUITE [ARGUMENT...]
 }
 
 # One short pass over each way in which people reach their files. The extended steps run the whole suites.
-parts_surfaces() { echo friends browser terminal s3 webdav two_way mount; }
+parts_surfaces() { echo friends browser terminal commands s3 webdav two_way mount; }
 step_surfaces() {
     case $1 in
         friends) e2e machines behind_routers ;;
@@ -250,6 +250,7 @@ step_surfaces() {
             if [ "$(df --output=avail -BG /dev/shm | tr -dc 0-9)" -ge 4 ]; then export TMPDIR=/dev/shm; fi
             e2e terminal
             ;;
+        commands) e2e commands ;;
         s3) e2e s3-clients rclone ;;
         webdav) e2e webdav rclone ;;
         two_way) e2e two-way native_bucket both_edit ;;

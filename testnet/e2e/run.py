@@ -20,6 +20,7 @@ SUITES = {
     "oidc": "clients.oidc",
     "off-site": "clients.off_site",
     "terminal": "terminal.suite",
+    "commands": "commands.suite",
     "two-way": "two_way.suite",
     "mount": "mount.suite",
     "machines": "machines.suite",

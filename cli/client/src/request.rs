@@ -36,6 +36,11 @@ pub struct Preconditions {
 }
 
 impl Preconditions {
+    /// Requires that the object does not exist.
+    pub fn absent() -> Self {
+        Self { if_none_match: "*".parse().ok(), ..Self::default() }
+    }
+
     /// Whether a version or CID is named, which cannot hold for several objects.
     pub fn names_one_version(&self) -> bool {
         self.if_match.iter().chain(&self.if_none_match).any(Match::is_specific)

@@ -20,9 +20,12 @@ pub(crate) struct Upload {
     /// Object name, or a prefix ending in `/` under which each PATH keeps its file name [default: store by CID only]
     #[arg(long, value_name = "BUCKET/KEY")]
     pub(crate) to: Option<Destination>,
-    /// Store one directory as a single object, with its symlinks and empty directories [default: one object per file]
+    /// Store one directory as a single object, without modes or times [default: one object per file]
     #[arg(long, requires = "to", conflicts_with_all = ["content_type", "preserve"])]
     pub(crate) tree: bool,
+    /// Replace a file even if standard input is empty
+    #[arg(long)]
+    pub(crate) force: bool,
     /// Continue after a file fails; failures are listed and the exit status is non-zero
     #[arg(long)]
     pub(crate) keep_going: bool,
@@ -32,7 +35,7 @@ pub(crate) struct Upload {
     /// Leave out names inside directories that start with a dot [default: include them, like `ipfs add -H`]
     #[arg(long)]
     pub(crate) no_hidden: bool,
-    /// Upload the targets of symlinks [default: store them as links with --tree or without --to, otherwise skip them]
+    /// Upload the targets of symlinks instead of the links
     #[arg(long)]
     pub(crate) follow_symlinks: bool,
     #[command(flatten)]
@@ -58,15 +61,15 @@ pub(crate) struct LabelArgs {
     /// Media type [default: guessed from the file's name]
     #[arg(long, value_name = "TYPE", requires = "to")]
     pub(crate) content_type: Option<String>,
-    /// Store each file's mode and modification time as user metadata
+    /// Record the mode and modification time of every folder, as well as of every file
     #[arg(long, requires = "to")]
     pub(crate) preserve: bool,
 }
 
 impl From<&LabelArgs> for Labels {
     fn from(args: &LabelArgs) -> Self {
-        let LabelArgs { tags, public, content_type, preserve, audience: _ } = args.clone();
-        Self { tags, public, content_type, preserve }
+        let LabelArgs { tags, public, content_type, .. } = args.clone();
+        Self { tags, public, content_type }
     }
 }
 
@@ -143,7 +146,7 @@ pub(crate) struct Download {
     /// Replace existing files, keeping their permissions
     #[arg(long)]
     pub(crate) force: bool,
-    /// Restore the mode and modification time from the object's user metadata
+    /// Restore exact modes and modification times [default: the recorded modes, narrowed by the umask]
     #[arg(long, conflicts_with_all = ["range", "import"])]
     pub(crate) preserve: bool,
     /// Store another cluster's public file or directory as this object instead of writing a file; TARGET must be a CID or NAME:BUCKET/KEY
@@ -361,6 +364,9 @@ pub(crate) struct Update {
     /// Require this current version or CID
     #[arg(long, value_name = "V")]
     pub(crate) if_match: Option<Match>,
+    /// Replace the content even if standard input is empty
+    #[arg(long)]
+    pub(crate) force: bool,
     #[command(flatten)]
     pub(crate) storage: StorageArgs,
 }

@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::{Args, Command, Subcommand};
+use cli_base::pattern::Pattern;
 use cli_base::target::BucketPrefix;
 use protocol_base::{Fault, Kind};
 
@@ -15,6 +16,15 @@ pub(crate) struct BackupArgs {
     /// Folder in which the copy gets the directory's name
     #[arg(long, value_name = "BUCKET/FOLDER")]
     pub(crate) to: BucketPrefix,
+    /// Leave out matching paths, such as '*.tmp' or /build/ (repeatable)
+    #[arg(long, value_name = "GLOB")]
+    pub(crate) exclude: Vec<Pattern>,
+    /// Continue even if DIR looks unmounted, or the copy belongs to another computer or directory
+    #[arg(long)]
+    pub(crate) trust_source: bool,
+    /// List what would be sent, and change nothing
+    #[arg(short = 'n', long)]
+    pub(crate) dry_run: bool,
 }
 
 #[derive(Debug, Subcommand)]

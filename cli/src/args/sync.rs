@@ -33,7 +33,7 @@ pub(crate) struct SyncArgs {
     /// Profile for a remote DST, in the same way
     #[arg(long, value_name = "NAME")]
     pub(crate) to_profile: Option<String>,
-    /// Delete files in DST that are not in SRC. Excluded and skipped paths are kept
+    /// Delete files in DST that are not in SRC. Local ones go to DST/.shoal/trash. Excluded and skipped paths are kept
     #[arg(long)]
     pub(crate) delete: bool,
     /// Delete nothing, and fail, if more than N files would be deleted
@@ -51,10 +51,10 @@ pub(crate) struct SyncArgs {
     /// Ignore files and folders whose names start with a dot
     #[arg(long)]
     pub(crate) no_hidden: bool,
-    /// Upload the targets of symlinks instead of skipping them
+    /// Upload the targets of symlinks instead of the links
     #[arg(long)]
     pub(crate) follow_symlinks: bool,
-    /// Also copy each file's mode and modification time, even if its content is unchanged
+    /// Copy exact modes and modification times, even if the content is unchanged
     #[arg(long)]
     pub(crate) preserve: bool,
     /// Number of files to transfer concurrently, 1 to 64 [default: 8, or up to 32 small files]
@@ -66,6 +66,9 @@ pub(crate) struct SyncArgs {
     /// Receive at most this many bytes per second
     #[arg(long, value_name = "RATE", value_parser = rate)]
     pub(crate) limit_download: Option<u64>,
+    /// Whether the destination belongs to one directory on one computer.
+    #[arg(skip)]
+    pub(crate) is_backup: bool,
     #[command(flatten)]
     pub(crate) continuous: super::sync_watch::ContinuousArgs,
 }

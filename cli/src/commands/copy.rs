@@ -178,7 +178,7 @@ impl Operation<'_> {
                 Err(fault) => return Err(fault),
             }
         }
-        let listed = source.list(self.endpoints, &Filter::default(), false).await?;
+        let listed = source.list(self.endpoints, &Filter::default()).await?;
         for (relative, file) in listed.unwrap_or_default() {
             plan.push((source.name(&relative)?, destination.name(&relative)?, file.version));
         }

@@ -23,7 +23,7 @@ use cli_transfer::download::target::FileTarget;
 use cli_transfer::download::tree;
 use cli_transfer::filter::Filter;
 use cli_transfer::jobs::Jobs;
-use cli_transfer::preserve;
+use cli_transfer::preserve::Restoration;
 use cli_transfer::remote::Folder;
 use cli_transfer::report::Report;
 use protocol_api::{FileAttributes, Object};
@@ -97,17 +97,17 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Download, json: bool) -> R
     let origin = origin(source, version.as_deref());
     let root = endpoints.block(origin, cid).await?;
     let content = Content::of_root(cid, &root).map_err(|error| dag_fault(cid, &error))?;
-    let attributes = match (source, &content, &file_target) {
-        _ if !args.preserve => FileAttributes::default(),
+    let stored = object.as_ref().map(|it| FileAttributes::parse(&it.metadata)).unwrap_or_default();
+    let attributes = Restoration { stored, is_exact: args.preserve };
+    match (source, &content, &file_target) {
+        _ if !args.preserve => {}
         (Target::Name(name), Content::File { .. }, FileTarget::Regular(_)) => {
-            let attributes = preserve::of_object(endpoints, name, version.as_deref()).await?;
-            if attributes == FileAttributes::default() {
+            if stored == FileAttributes::default() {
                 output::warning(&format!("{name} has no recorded mode or time"));
             }
-            attributes
         }
         _ => return Err(invalid(PRESERVE_NEEDS.to_owned()).into()),
-    };
+    }
     let row = |kind, size| match object {
         Some(object) => ObjectRow { kind: Some(kind), ..ObjectRow::of(object) },
         None => ObjectRow::new(cid, kind, size),
@@ -256,7 +256,7 @@ async fn to_file(
     (origin, cid): (Origin<'_>, Cid),
     (root, size): (Bytes, u64),
     (path, target): (&Path, FileTarget),
-    attributes: FileAttributes,
+    attributes: Restoration,
     args: &Download,
 ) -> Result<DownloadSize, Fault> {
     let failed = |error| io_fault("cannot write", path, &error);

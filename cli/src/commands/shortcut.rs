@@ -11,10 +11,11 @@ use super::confirm::confirm;
 use super::place::{self, Place};
 use super::{home, sync};
 use crate::args::shortcut::{BackupArgs, TrashCommand, arguments};
+use crate::args::sync::SyncArgs;
 use crate::args::{Command, Common};
 
 pub(super) async fn backup(options: &Common, args: &BackupArgs) -> Result<(), Failure> {
-    let BackupArgs { directory, to } = args;
+    let BackupArgs { directory, to, exclude, trust_source, dry_run } = args;
     let path = std::path::absolute(directory)
         .map_err(|error| io_fault("cannot resolve", directory, &error))?;
     let name = path.file_name().and_then(|name| to.join(name.to_str()?).ok()).ok_or_else(|| {
@@ -22,7 +23,15 @@ pub(super) async fn backup(options: &Common, args: &BackupArgs) -> Result<(), Fa
         Fault::new(Kind::Invalid, detail)
     })?;
     let words: [OsString; 3] = ["--preserve".into(), path.into(), format!("{SCHEME}{name}").into()];
-    sync::run(options, &arguments(&words)?).await
+    let (trust_source, dry_run) = (*trust_source, *dry_run);
+    let args = SyncArgs {
+        exclude: exclude.clone(),
+        trust_source,
+        dry_run,
+        is_backup: true,
+        ..arguments(&words)?
+    };
+    sync::run(options, &args).await
 }
 
 /// Returns the command that does the work, after any confirmation.

@@ -8,7 +8,7 @@ use cli_base::output;
 use cli_base::pattern::Pattern;
 use cli_base::target::SCHEME;
 use cli_client::endpoint::Endpoints;
-use cli_sync::one_way::{AllBuckets, Mirror, Route, SyncContext, SyncOptions, continuous};
+use cli_sync::one_way::{AllBuckets, Mirror, Route, SyncContext, SyncOptions, claim, continuous};
 use cli_sync::two_way::TwoWay;
 use cli_sync::{Side, termination};
 use cli_transfer::filter::Filter;
@@ -114,6 +114,10 @@ async fn one_way(
                 if !args.continuous.watch {
                     prepared?;
                 }
+            }
+            if args.is_backup {
+                let side = Side { endpoints: &to.endpoints, folder: &destination };
+                Box::pin(claim(side, directory, args.trust_source, args.dry_run)).await?;
             }
             Route::Push { sync, follow_symlinks: args.follow_symlinks }
         }

@@ -11,18 +11,20 @@ use cli_base::pattern::Pattern;
 use cli_base::target::{BucketPrefix, Destination, Name};
 use cli_client::endpoint::Endpoints;
 use cli_client::home;
-use cli_client::metadata::{cid_of, read_for_update};
+use cli_client::metadata::{cid_of, read_for_update, read_object};
 use cli_client::request::Preconditions;
 use cli_transfer::JOBS_DEFAULT;
 use cli_transfer::filter::Filter;
 use cli_transfer::ordered::in_order;
 use cli_transfer::report::Report;
-use cli_transfer::scan::{Scan, VANISHED};
+use cli_transfer::scan::{Role, Scan, VANISHED};
+use cli_transfer::symlink::Signer;
 use cli_transfer::upload::options::Labels;
 use cli_transfer::upload::source::Source;
 use cli_transfer::upload::store::{Uploader, with_live_file};
 use cli_transfer::upload::tree::{self, TreeObject};
 use futures::stream::{self, StreamExt};
+use protocol_api::Object;
 use protocol_base::{Codec, Fault, Kind};
 use protocol_metadata::metadata::DIRECTORY_TYPE;
 
@@ -67,6 +69,7 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Upload, json: bool) -> Res
         }
     }
     report.finish_progress();
+    report.warn_of_exclusions();
     report.status().and(command.rows.map_or(Ok(()), |rows| output::json(&rows)))
 }
 
@@ -86,13 +89,24 @@ struct PlannedFile {
     bytes: Option<u64>,
     /// Found in a directory instead of named on the command line.
     is_in_tree: bool,
+    is_symlink: bool,
+}
+
+/// Everything that an upload will store.
+#[derive(Default)]
+struct Plan {
+    files: Vec<PlannedFile>,
+    /// The directories that need a marker.
+    folders: Vec<(PathBuf, Name)>,
+    /// Set if a file is a symlink.
+    signer: Option<Signer>,
 }
 
 impl UploadCommand<'_> {
     async fn scan(&self, path: &Path) -> Result<Scan, Fault> {
         let patterns = Pattern::for_tree(&self.args.exclude, path);
         let filter = Filter { patterns, no_hidden: self.args.no_hidden };
-        Scan::of(path, &filter, self.args.follow_symlinks).await
+        Scan::of(path, &filter, Role::Source { follow_symlinks: self.args.follow_symlinks }).await
     }
 
     /// Stores one path without a name.
@@ -162,19 +176,33 @@ impl UploadCommand<'_> {
 
     async fn objects(&mut self, to: &Destination) -> Result<(), Fault> {
         let Self { endpoints, args, labels, conditions, report, .. } = *self;
-        let plan = self.plan(to).await?;
+        let Plan { files: plan, folders, signer } = self.plan(to).await?;
         let label = match plan.as_slice() {
             [only] => only.path.display().to_string(),
             files => format!("{} files", files.len()),
         };
         let progress = &report.start_progress(&label, plan.iter().map(|file| file.bytes).sum());
         let uploader = Uploader { endpoints, storage: args.storage.into(), progress };
+        let put_folder =
+            async |(path, name): (PathBuf, Name)| uploader.put_folder(&path, &name).await;
+        report.for_each(folders, JOBS_DEFAULT.into(), put_folder).await;
         let (is_stopped, totals) = (Cell::new(report.is_stopped()), Totals::to("Uploaded"));
         let upload = async |file: &PlannedFile| {
-            let put =
-                async |source: &Source| uploader.put(source, &file.name, labels, conditions).await;
+            let put = async |source: &Source| {
+                if !args.force && !file.is_in_tree && source.is_empty_stream() {
+                    match read_object(endpoints, &file.name, None).await {
+                        Err(fault) if fault.kind == Kind::NotFound => {}
+                        object => refuse_empty_input(&file.name, &object?)?,
+                    }
+                }
+                uploader.put(source, &file.name, labels, conditions).await
+            };
             let outcome = if file.is_in_tree {
-                with_live_file(&file.path, put).await
+                with_live_file(
+                    || Source::entry(&file.path, signer.as_ref().filter(|_| file.is_symlink)),
+                    put,
+                )
+                .await
             } else {
                 async { put(&Source::open(&file.path).await?).await.map(Some) }.await
             };
@@ -208,34 +236,30 @@ impl UploadCommand<'_> {
     }
 
     /// Gives every file its key before anything is sent.
-    async fn plan(&self, to: &Destination) -> Result<Vec<PlannedFile>, Fault> {
+    async fn plan(&self, to: &Destination) -> Result<Plan, Fault> {
         self.labels.validate().map_err(|reason| invalid(&self.args.paths[0], &reason))?;
-        let mut plan = Vec::new();
+        let mut plan = Plan::default();
         for path in self.args.paths.iter().take_while(|_| !self.report.is_stopped()) {
             let planned = self.plan_path(path, to, &mut plan).await;
             planned.unwrap_or_else(|fault| self.report.fail(fault));
         }
         let mut names = BTreeSet::new();
-        if let Some(file) = plan.iter().find(|file| !names.insert(&file.name)) {
+        if let Some(file) = plan.files.iter().find(|file| !names.insert(&file.name)) {
             let reason = format!("another file gets the name {}; nothing was sent", file.name);
             return Err(invalid(&file.path, &reason));
         }
-        if plan.len() != 1 && self.conditions.names_one_version() && !self.report.is_stopped() {
+        if plan.files.len() != 1 && self.conditions.names_one_version() && !self.report.is_stopped()
+        {
             let detail = format!(
                 "a version or CID precondition is about one object, but {} would be written; nothing was sent",
-                plan.len()
+                plan.files.len()
             );
             return Err(Fault::new(Kind::Invalid, detail));
         }
         Ok(plan)
     }
 
-    async fn plan_path(
-        &self,
-        path: &Path,
-        to: &Destination,
-        plan: &mut Vec<PlannedFile>,
-    ) -> Result<(), Fault> {
+    async fn plan_path(&self, path: &Path, to: &Destination, plan: &mut Plan) -> Result<(), Fault> {
         let invalid = |reason: String| invalid(path, &reason);
         let is_stdin = path == Path::new("-");
         let (mut location, is_exact) = match to.clone() {
@@ -257,11 +281,33 @@ impl UploadCommand<'_> {
         if !metadata.as_ref().is_some_and(|found| found.is_dir()) {
             let name = Name::new(&location.bucket, &location.prefix).map_err(invalid)?;
             let bytes = metadata.filter(|found| found.is_file()).map(|found| found.len());
-            plan.push(PlannedFile { path: path.to_owned(), name, bytes, is_in_tree: false });
+            plan.files.push(PlannedFile {
+                path: path.to_owned(),
+                name,
+                bytes,
+                is_in_tree: false,
+                is_symlink: false,
+            });
             return Ok(());
         }
         let scan = self.scan(path).await?;
-        scan.report_omissions(path, false, self.report);
+        scan.report_omissions(path, self.report);
+        if plan.signer.is_none() {
+            plan.signer = scan.signer(self.endpoints).await?;
+        }
+        // A directory that only adds its contents to a folder does not decide that folder's mode.
+        let root = (is_exact || path.file_name().is_some()).then_some("");
+        for relative in root.into_iter().chain(scan.directories()) {
+            let directory = path.join(relative);
+            if directory
+                .metadata()
+                .is_ok_and(|it| scan.needs_marker(relative, &it, self.args.labels.preserve))
+            {
+                let marker =
+                    if relative.is_empty() { String::new() } else { format!("{relative}/") };
+                plan.folders.push((directory, location.join(&marker).map_err(invalid)?));
+            }
+        }
         let mut files: Vec<_> = scan.files().collect();
         if files.is_empty() {
             self.report.warn(&format!("{} has no files to upload", path.display()));
@@ -270,10 +316,27 @@ impl UploadCommand<'_> {
         files.sort_by(|a, b| Path::new(a.0).parent().cmp(&Path::new(b.0).parent()));
         for (relative, bytes) in files {
             let (path, name) = (path.join(relative), location.join(relative).map_err(invalid)?);
-            plan.push(PlannedFile { path, name, bytes: Some(bytes), is_in_tree: true });
+            let is_symlink = scan.is_symlink(relative);
+            plan.files.push(PlannedFile {
+                path,
+                name,
+                bytes: Some(bytes),
+                is_in_tree: true,
+                is_symlink,
+            });
         }
         Ok(())
     }
+}
+
+/// A command that fails writes nothing to its pipe, which must not replace the file that it was to renew.
+fn refuse_empty_input(name: &Name, current: &Object) -> Result<(), Fault> {
+    if current.size == 0 {
+        return Ok(());
+    }
+    let detail =
+        format!("cannot replace {name}: the input is empty; add --force to empty the file");
+    Err(Fault::new(Kind::Conflict, detail))
 }
 
 fn invalid(path: &Path, reason: &str) -> Fault {
@@ -286,7 +349,7 @@ pub(crate) async fn update(
     args: &Update,
     json: bool,
 ) -> Result<(), Failure> {
-    let Update { path, name, if_match, storage } = args;
+    let Update { path, name, if_match, force, storage } = args;
     let source = Source::open(path).await?;
     let mut attempt = 1;
     loop {
@@ -295,6 +358,9 @@ pub(crate) async fn update(
             let detail =
                 format!("cannot update {name}: it is a directory; use `shoal upload --tree`");
             return Err(Fault::new(Kind::Invalid, detail).into());
+        }
+        if !force && source.is_empty_stream() {
+            refuse_empty_input(name, &before)?;
         }
         let conditions = Preconditions { if_match: Some(version), ..Preconditions::default() };
         let progress = &Progress::start(&source.name(), source.bytes());

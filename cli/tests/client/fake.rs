@@ -63,12 +63,20 @@ pub(crate) const SILENT: u16 = 1;
 /// A recorded request.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RecordedRequest {
-    /// The method and target, without the parameter in `cid`.
+    /// The method and target, without the parameter in `cid` or a file's mode and time.
     pub(crate) line: String,
     /// The CID that an upload expects its body to have.
     pub(crate) cid: Option<String>,
     pub(crate) headers: BTreeMap<String, String>,
     pub(crate) body: String,
+}
+
+fn without_attributes(target: &str) -> String {
+    let Some((path, query)) = target.split_once('?') else { return target.to_owned() };
+    let is_attribute =
+        |it: &str| it.starts_with("metadata=mode%3D") || it.starts_with("metadata=mtime%3D");
+    let query = Vec::from_iter(query.split('&').filter(|it| !is_attribute(it))).join("&");
+    if query.is_empty() { path.to_owned() } else { format!("{path}?{query}") }
 }
 
 /// A running fake peer. Its threads end with the process.
@@ -153,7 +161,7 @@ impl FakePeer {
             let (method, path) = (words.next()?, words.next()?);
             let split = path.split_once("?cid=").or_else(|| path.split_once("&cid="));
             let (target, cid) = split.filter(|(_, cid)| !cid.contains('&')).unzip();
-            let line = format!("{method} {}", target.unwrap_or(&path));
+            let line = format!("{method} {}", without_attributes(target.unwrap_or(&path)));
             let cid = cid.map(str::to_owned);
             let mut recorded = RecordedRequest { line, cid, ..RecordedRequest::default() };
             self.state.lock().unwrap().requests.push(recorded.line.clone());
@@ -293,6 +301,7 @@ impl FakePeer {
                 (200, r#"{"cid":"","public_cid":false}"#.into())
             }
             ("GET", ("cluster", "admin-token")) => (200, r#"{"peer_ids":[],"bound":false}"#.into()),
+            ("GET", ("whoami", "")) => (200, r#"{"name":"ann","role":"user","created":""}"#.into()),
             ("GET", ("shared", "")) => (200, r#"{"shared":[]}"#.into()),
             ("POST", ("block-lookup", "")) => (200, r#"{"held":[]}"#.into()),
             ("GET", ("endpoints" | "home", ""))

@@ -132,9 +132,9 @@ fn a_failed_file_affects_only_itself_and_every_stored_file_is_printed() {
     UnixListener::bind(f.path("in/socket")).unwrap();
     symlink("00", f.path("in/link")).unwrap();
     let continued = f.run("upload in --to b/p --keep-going");
-    assert_eq!((continued.status.code(), text(&continued).lines().count()), (Some(2), 39));
+    assert_eq!((continued.status.code(), text(&continued).lines().count()), (Some(2), 40));
     let errors = String::from_utf8_lossy(&continued.stderr);
-    for expected in ["in/05", "caf\\xE9", "skipped in/socket", "skipped in/link"] {
+    for expected in ["in/05", "caf\\xE9", "skipped in/socket"] {
         assert!(errors.contains(expected), "{errors}");
     }
     assert_eq!(text(&f.run("upload in")), "");
@@ -144,14 +144,14 @@ fn a_failed_file_affects_only_itself_and_every_stored_file_is_printed() {
 }
 
 #[test]
-fn followed_symlinks_are_uploaded_and_loops_are_skipped() {
+fn followed_symlinks_are_uploaded_and_loops_leave_the_copy_incomplete() {
     let f = Fixture::new();
     f.local(&["d/x"]);
     f.remote(&["dangling/kept"]);
     for (link, target) in [("e", "d"), ("top", "."), ("self", "self"), ("dangling", "nothing")] {
         symlink(target, f.path("in").join(link)).unwrap();
     }
-    assert_eq!(f.counts("sync in shoal://b/p --follow-symlinks --delete", 0), [2, 0, 3, 0, 0]);
+    assert_eq!(f.counts("sync in shoal://b/p --follow-symlinks --delete", 4), [2, 0, 3, 0, 0]);
     assert_eq!(f.keys("PUT"), ["p/d/x", "p/e/x"]);
 }
 
@@ -162,12 +162,21 @@ fn sync_up_compares_content_and_deletes_only_what_the_source_lacks() {
     f.write("in/edit", "EDIT");
     f.write(&format!("in/.x.{}.part", f.peer.add_file(b"x").cid), "x");
     symlink("was-file", f.path("in/link")).unwrap();
-    f.remote(&["same", "edit", "gone", "was-file", "was-folder/x", "link", "link/x", "d.tmp/x"]);
+    f.remote(&["same", "edit", "gone", "was-file", "was-folder/x", "link", "d.tmp/x"]);
     let sync = "sync in shoal://b/p --delete --exclude *.tmp";
-    assert_eq!(f.counts(&format!("{sync} --dry-run"), 0), [4, 1, 2, 0, 3]);
+    assert_eq!(f.counts(&format!("{sync} --dry-run"), 0), [5, 1, 1, 0, 3]);
     assert!(f.keys("PUT").is_empty() && f.keys("DELETE").is_empty());
-    assert_eq!(f.counts(sync, 0), [4, 1, 2, 0, 3]);
-    assert_eq!(f.keys("PUT"), ["p/edit?tag=a%3D1", "p/new", "p/was-file/x", "p/was-folder"]);
+    assert_eq!(f.counts(sync, 0), [5, 1, 1, 0, 3]);
+    assert_eq!(
+        f.keys("PUT"),
+        [
+            "p/edit?tag=a%3D1",
+            "p/link?tag=a%3D1&metadata=shoal-symlink%3D0%3A",
+            "p/new",
+            "p/was-file/x",
+            "p/was-folder"
+        ]
+    );
     assert_eq!(f.keys("DELETE"), ["p/gone", "p/was-file", "p/was-folder/x"]);
     assert_eq!(f.peer.recorded("DELETE")[0].headers["if-match"], "\"7\"");
 }

@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::folders::Fixture;
-use crate::{assert_exit, names_in};
+use crate::{assert_exit, assert_notes, names_in};
 
 const PUSH: &str = "sync in shoal://b/p --delete";
 const PULL: &str = "sync shoal://b/p in --delete";
@@ -34,19 +34,18 @@ fn an_edit_is_kept_when_its_file_is_replaced_or_deleted() {
 }
 
 #[test]
-fn synced_files_are_replaced_and_unknown_ones_deleted_silently() {
+fn synced_files_are_replaced_silently_and_unknown_ones_go_to_the_trash() {
     let f = Fixture::new();
     f.local(&["matched", "uploaded"]);
     f.remote(&["matched"]);
     assert_exit(&f.run(PUSH), 0, "");
     f.local(&["matched", "unknown"]);
-    for content in ["first", "second"].map(str::as_bytes) {
+    for (content, notes) in [(&b"first"[..], &["never synced"][..]), (b"second", &[])] {
         f.objects(&[("matched", content), ("uploaded", content)]);
-        let output = f.run(PULL);
-        assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
+        assert_notes(&f.run(PULL), notes);
     }
     assert_eq!(f.read("in/uploaded"), "second");
-    assert_eq!(names_in(&f.path("in")).len(), 2);
+    assert_eq!(["unknown", "uploaded"].map(|name| trashed(&f, name).len()), [1, 0]);
 }
 
 #[test]

@@ -38,7 +38,7 @@ fn replaced_empty_source_deletes_nothing() {
     assert_exit(&f.run(PUSH), 4, "no earlier sync saw files in this directory");
     assert_exit(&f.run(&format!("{PUSH} --dry-run")), 4, "objects kept in b/p/: 2");
     // Neither another run nor an empty subdirectory makes it trusted.
-    assert_exit(&f.run("sync in shoal://b/p"), 0, "--trust-source");
+    assert_exit(&f.run("sync in shoal://b/p"), 4, "--trust-source");
     fs::create_dir(f.path("in/lost+found")).unwrap();
     assert_exit(&f.run(PUSH), 4, "--trust-source");
     assert_eq!(f.keys("DELETE"), NONE);
@@ -132,12 +132,12 @@ fn an_empty_bucket_empties_a_directory_only_if_it_was_synced_before() {
     assert_eq!(names_in(&f.path("in")), ["a"]);
     bucket(&f, "first");
     assert_exit(&f.run(PULL), 0, "");
-    assert_eq!(names_in(&f.path("in")), NONE);
+    assert_eq!(names_in(&f.path("in")), [".shoal"]);
 
     f.local(&["a"]);
     bucket(&f, "recreated");
     assert_exit(&f.run(&format!("{PULL} --trust-source")), 0, "");
-    assert_eq!(names_in(&f.path("in")), NONE);
+    assert_eq!(names_in(&f.path("in")), [".shoal"]);
 }
 
 #[test]

@@ -54,7 +54,7 @@ fn a_changed_time_updates_the_object_and_keeps_its_other_metadata() {
     assert_exit(&f.run("sync --preserve in shoal://b/p"), 0, "");
     let body = r#"{"op":"set","metadata":{"mode":"100640","mtime":"1000.5","uid":"5"}}"#;
     assert_eq!(f.peer.recorded("POST /api/v1/objects/")[0].body, body);
-    assert!(f.peer.recorded("PUT /api/v1/objects/").is_empty());
+    assert!(f.keys("PUT").iter().all(|key| key == "p/"));
 }
 
 #[test]

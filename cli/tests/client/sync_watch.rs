@@ -107,9 +107,14 @@ fn uploads_and_deletes_only_what_changed() {
     let watch = Watch::synced(&f, &format!("{PUSH} --exclude *.tmp"));
     f.local(&["x.tmp", "e/f/new"]);
     fs::remove_file(f.path("in/d/old")).unwrap();
-    watch.until(|| !f.keys("PUT").is_empty() && !f.keys("DELETE").is_empty());
+    watch.until(|| f.keys("PUT").contains(&"p/e/f/new".to_owned()) && !f.keys("DELETE").is_empty());
     watch.terminate();
-    assert!(f.keys("PUT").iter().all(|key| key.starts_with("p/e/f/new")), "{:?}", f.keys("PUT"));
+    // The emptied directory gets a marker.
+    assert!(
+        f.keys("PUT").iter().all(|key| key.starts_with("p/e/") || key == "p/d/"),
+        "{:?}",
+        f.keys("PUT")
+    );
     assert_eq!(f.keys("DELETE"), ["p/d/old"]);
     assert_eq!(
         f.peer.requests_with("objects/b?prefix=p%2F&"),
@@ -305,7 +310,7 @@ fn a_recreated_bucket_deletes_no_local_file_even_if_it_has_objects() {
 
     bucket(&f, "first", &["p/b"]);
     Watch::start(&f, PULL).wait_for("1 deleted");
-    assert_eq!(names_in(&f.path("in")), ["a"]);
+    assert_eq!(["in/a", "in/b"].map(|path| f.path(path).exists()), [true, false]);
 }
 
 #[test]

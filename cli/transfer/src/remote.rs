@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::ops::Bound;
 use std::path::Path;
 
-use cli_base::target::{BucketPrefix, Name};
+use cli_base::target::{BucketPrefix, Name, split_cluster};
 use cli_client::endpoint::Endpoints;
 use cli_client::home::check_spelling;
 use cli_client::listing::{Pages, list_request};
@@ -43,9 +42,8 @@ pub struct RemoteFile {
     pub customer_key: bool,
     /// Whether it is a directory tree instead of a byte stream.
     pub is_tree: bool,
-    /// Whether it stores a symlink. False unless the listing included user metadata.
+    /// Whether it stores a symlink.
     pub is_symlink: bool,
-    /// Empty unless the listing included user metadata.
     pub attributes: FileAttributes,
 }
 
@@ -142,6 +140,11 @@ impl Folder {
         self.location.prefix.is_empty()
     }
 
+    /// A bucket has no marker, and that of a share belongs to its owner.
+    pub fn has_own_marker(&self) -> bool {
+        !self.is_bucket() && self.share.is_none()
+    }
+
     /// Whether `other` is this folder or lies inside it.
     pub fn contains(&self, other: &Self) -> bool {
         self.location.bucket == other.location.bucket
@@ -168,10 +171,9 @@ impl Folder {
         &self,
         endpoints: &Endpoints,
         filter: &Filter,
-        with_attributes: bool,
     ) -> Result<Option<RemoteFiles>, Fault> {
         let file = |name: Name, object: Object| RemoteFile::of(&name, &object);
-        self.list_as(endpoints, filter, with_attributes, file).await
+        self.list_as(endpoints, filter, true, file).await
     }
 
     /// Like [`Self::list`], and keeps what `convert` returns for each object.
@@ -183,8 +185,10 @@ impl Folder {
         convert: impl Fn(Name, Object) -> Result<T, Fault>,
     ) -> Result<Option<BTreeMap<String, T>>, Fault> {
         let mut files: Option<BTreeMap<String, T>> = None;
-        let request = list_request(&self.location, false)
-            .parameter_if("metadata", with_metadata.then_some(true));
+        let request = list_request(&self.location, false).parameter_if(
+            "metadata",
+            (with_metadata && split_cluster(&self.location.bucket).is_none()).then_some(true),
+        );
         let mut pages = Pages::new(endpoints, request, None, None);
         while let Some(page) = pages.next::<Listing>().await? {
             for mut info in page.objects {
@@ -263,9 +267,19 @@ impl fmt::Display for Folder {
     }
 }
 
-/// Whether any key lies below the folder `path`.
+/// Yields the keys below the folder `path`, including its marker.
+pub fn children<'a>(
+    files: &'a RemoteFiles,
+    path: &str,
+) -> impl Iterator<Item = &'a String> + use<'a> {
+    files.range(format!("{path}/")..format!("{path}0")).map(|(key, _)| key)
+}
+
 pub fn has_children(files: &RemoteFiles, path: &str) -> bool {
-    let prefix = format!("{path}/");
-    let mut following = files.range::<str, _>((Bound::Included(prefix.as_str()), Bound::Unbounded));
-    following.next().is_some_and(|(key, _)| key.starts_with(&prefix))
+    children(files, path).next().is_some()
+}
+
+/// Whether the folder `path` holds more than the markers of folders.
+pub fn has_files_below(files: &RemoteFiles, path: &str) -> bool {
+    children(files, path).any(|key| !key.ends_with('/'))
 }

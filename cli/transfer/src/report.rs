@@ -39,7 +39,7 @@ struct Summary {
     one_site_only: bool,
     dry_run: bool,
     failures: Vec<String>,
-    /// The objects that a download skipped, which leave the local copy incomplete.
+    /// What the copy lacks, although no pattern left it out.
     omitted: Vec<String>,
     /// The local paths that a pattern left out. A folder's ends in a slash.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -150,7 +150,7 @@ impl Report {
         self.warn(&format!("skipped {what}: {reason}"));
     }
 
-    /// Skips a stored object. The copy is then incomplete, so the command fails.
+    /// Skips a file. The copy is then incomplete, so the command fails.
     pub fn omit(&self, name: String, reason: &str) {
         self.skip(&name, reason);
         self.summary.borrow_mut().omitted.push(name);
@@ -288,7 +288,7 @@ impl Report {
         let mut summary = self.summary.take();
         if !summary.omitted.is_empty() {
             let count = summary.omitted.len();
-            self.warn(&format!("the copy is incomplete; objects left out: {count}"));
+            self.warn(&format!("the copy is incomplete; files that it lacks: {count}"));
         }
         summary.planned.sort_by(|a, b| a.path.cmp(&b.path));
         let printed = if json { output::json(&summary) } else { summary.print() };

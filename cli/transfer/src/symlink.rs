@@ -63,15 +63,34 @@ impl Signer {
 
     /// Returns the value of [`MARK_ENTRY`].
     pub fn mark(&self, target: &[u8]) -> String {
-        let signed = self.keys.first().map(|key| signature(key, Cid::of(Codec::Raw, target)));
-        format!("{}:{}", levels_up(target), signed.unwrap_or_default())
+        format!("{}:{}", levels_up(target), self.sign(Cid::of(Codec::Raw, target)))
+    }
+
+    /// Returns the mark for a copy that `writer` makes in any cluster, if this user wrote the original.
+    pub fn mark_of_copy(
+        &self,
+        owner: &str,
+        mark: &str,
+        target: Cid,
+        writer: &Self,
+    ) -> Option<String> {
+        let link = self.read(owner, mark, target).filter(|link| link.is_own)?;
+        Some(format!("{}:{}", link.levels_up, writer.sign(target)))
     }
 
     pub fn symlink_of(&self, object: &Object, cid: Cid) -> Option<Symlink> {
-        let (levels_up, signed) = object.metadata.get(MARK_ENTRY)?.split_once(':')?;
+        self.read(&object.owner, object.metadata.get(MARK_ENTRY)?, cid)
+    }
+
+    fn sign(&self, target: Cid) -> String {
+        self.keys.first().map(|key| signature(key, target)).unwrap_or_default()
+    }
+
+    fn read(&self, owner: &str, mark: &str, target: Cid) -> Option<Symlink> {
+        let (levels_up, signed) = mark.split_once(':')?;
         // Another user can copy a signed link to any name, but then owns that copy.
         let is_own =
-            self.user == object.owner && self.keys.iter().any(|key| signature(key, cid) == signed);
+            self.user == owner && self.keys.iter().any(|key| signature(key, target) == signed);
         Some(Symlink { levels_up: levels_up.parse().ok()?, is_own })
     }
 }

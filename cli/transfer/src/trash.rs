@@ -16,7 +16,7 @@ use tempfile::NamedTempFile;
 use walkdir::WalkDir;
 
 use self::retention::Batch;
-use super::preserve;
+use super::{preserve, symlink};
 
 pub const STATE_DIRECTORY: &str = ".shoal";
 /// The file that hides the state directory from Git, and tells it from a user's own directory.
@@ -157,6 +157,9 @@ impl Trash {
 
     /// Like [`Self::take`], but makes a durable copy, and so works across file systems.
     pub fn keep_copy(&self, file: &Path, relative: &str) -> io::Result<PathBuf> {
+        if let Ok(target) = symlink::local_target(file) {
+            return self.place(relative, "", |path| platform::create_symlink(&target, path));
+        }
         let (mut original, metadata) = platform::open_regular(file)?;
         // The temporary file is in a batch, so that it expires if a crash leaves it behind.
         let batch = self.place("", "", |_| Ok(()))?;

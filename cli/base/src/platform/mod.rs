@@ -12,13 +12,14 @@ mod windows;
 
 pub use portable::{check_download_path, relative_key, sync_directory, sync_tree};
 pub use system::attributes::{
-    hide, inherit, inherit_group, open_for_attributes, set_mode, set_modified,
+    hide, inherit, inherit_group, open_directory, open_for_attributes, set_mode, set_modified,
+    set_symlink_modified,
 };
 #[cfg(target_os = "linux")]
 pub use system::directories::descriptor_path;
 pub use system::directories::{
-    create_private, create_symlink, lock_directory, rename_new, sync_directory_strictly,
-    sync_file_system,
+    create_directory, create_private, create_symlink, lock_directory, rename_new,
+    sync_directory_strictly, sync_file_system,
 };
 pub use system::files::{
     is_access_denied, is_out_of_descriptors, is_symlink_loop, open_or_create, open_regular,

@@ -1,37 +1,50 @@
 //! Compares a batch of local files with their objects. Only the index of a watch uses timestamps.
 
+use std::path::Path;
+
 use cli_base::output::Progress;
 use cli_plan::one_way::Difference;
-use cli_transfer::blocking;
-use cli_transfer::remote::RemoteFiles;
-use protocol_base::{Codec, Fault};
+use cli_transfer::remote::{RemoteFile, RemoteFiles};
+use cli_transfer::{blocking, symlink};
+use protocol_base::{Cid, Codec, Fault};
 
 use super::SyncContext;
 use super::ledger::Ledger;
 use crate::remote::compare::{is_identical, read_block};
 
-/// Each file with equal content is recorded in `ledger` and passed to `has_other_labels`.
+/// Whether the local symlink at `path` has the target that `object` stores.
+pub(crate) fn is_same_symlink(path: &Path, object: &RemoteFile) -> bool {
+    object.is_symlink
+        && symlink::local_target(path).is_ok_and(|it| Cid::of(Codec::Raw, &it) == object.cid)
+}
+
+/// Each file with equal content is recorded in `ledger` and passed to `has_other_labels`. A path for
+/// which `is_symlink` holds is not followed.
 pub(crate) async fn files(
     sync: SyncContext<'_>,
     remote: &RemoteFiles,
     ledger: &Ledger<'_>,
     paths: &[&str],
     progress: &Progress,
+    is_symlink: impl Fn(&str) -> bool,
     has_other_labels: impl Fn(&str) -> Result<bool, Fault>,
 ) -> Vec<Result<Difference, Fault>> {
     let mut stamps = Vec::new();
     let mut files = Vec::new();
     for relative in paths {
         let object = &remote[*relative];
-        let stamp = ledger.observe(relative, object.cid, object.size);
+        let path = sync.directory.join(relative);
+        let as_symlink = is_symlink(relative).then(|| is_same_symlink(&path, object));
+        let stamp =
+            ledger.observe(relative, object.cid, object.size).filter(|_| as_symlink.is_none());
         let is_known = stamp.is_some_and(|stamp| ledger.confirms(relative, object.cid, stamp));
         stamps.push(stamp);
-        files.push((sync.directory.join(relative), object.size, object.cid, is_known));
+        files.push((path, object.size, object.cid, as_symlink.or(is_known.then_some(true))));
     }
     // A file of several blocks stays undecided, because it needs the object's interior nodes.
-    let decided = files.into_iter().map(|(path, size, cid, is_known)| {
-        (is_known || cid.codec() == Codec::Raw)
-            .then(|| is_known || read_block(&path, size, cid).is_some())
+    let decided = files.into_iter().map(|(path, size, cid, known)| {
+        known
+            .or_else(|| (cid.codec() == Codec::Raw).then(|| read_block(&path, size, cid).is_some()))
     });
     let decided: Vec<Option<bool>> = match blocking(move || Ok(decided.collect())).await {
         Ok(decided) => decided,

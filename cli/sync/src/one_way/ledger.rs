@@ -7,8 +7,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use cli_transfer::cache;
 use cli_transfer::upload::source::Source;
+use cli_transfer::{cache, symlink};
 use protocol_base::limits::CHUNK_BYTES;
 use protocol_base::{Cid, Codec};
 
@@ -55,11 +55,20 @@ impl SyncedFile {
         Self(hashes)
     }
 
+    fn has_content(self, cid: Cid) -> bool {
+        self.0.starts_with(&cid.digest()[..HASH_BYTES])
+    }
+
+    /// Whether `path` is a symlink that has not changed.
+    pub(crate) fn matches_symlink(self, path: &Path) -> bool {
+        symlink::local_target(path).is_ok_and(|it| self.has_content(Cid::of(Codec::Raw, &it)))
+    }
+
     /// Whether the file at `path` is unchanged. May read all of it on the calling thread.
     pub(crate) fn matches(self, path: &Path, stamp: Stamp) -> bool {
         let root = || Source::file(path)?.root();
         self.0.ends_with(&stamp.hash_with::<HASH_BYTES>(""))
-            || root().is_ok_and(|root| self.0.starts_with(&root.cid.digest()[..HASH_BYTES]))
+            || root().is_ok_and(|root| self.has_content(root.cid))
     }
 }
 
@@ -75,6 +84,11 @@ impl<'a> Ledger<'a> {
 
     pub(crate) fn get(&self, relative: &str) -> Option<SyncedFile> {
         self.log.get(short_hash(relative)).map(SyncedFile)
+    }
+
+    /// Whether a sync created or uploaded the symlink that is at this path now.
+    pub(crate) fn has_symlink(&self, relative: &str) -> bool {
+        self.get(relative).is_some_and(|it| it.matches_symlink(&self.root.join(relative)))
     }
 
     /// Returns the stamp of a file that is about to be compared with an object, if a record needs it.

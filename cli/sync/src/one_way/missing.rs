@@ -61,15 +61,15 @@ impl SourceCheck {
         let suspects = self.suspects(sync, scan, &after);
         let mut missing: BTreeMap<&str, (Suspicion<'_>, usize)> = BTreeMap::new();
         let all = extraneous.clone();
-        extraneous.retain(|key| {
-            let Some((directory, suspicion)) =
+        // A folder that held only empty folders has nothing to lose.
+        for key in all.iter().filter(|key| !key.ends_with('/')) {
+            if let Some((directory, suspicion)) =
                 enclosing(key).find_map(|at| suspects.get_key_value(at))
-            else {
-                return false;
-            };
-            missing.entry(directory).or_insert((*suspicion, 0)).1 += 1;
-            true
-        });
+            {
+                missing.entry(directory).or_insert((*suspicion, 0)).1 += 1;
+            }
+        }
+        extraneous.retain(|key| enclosing(key).any(|at| missing.contains_key(at)));
         if sync.options.scope().is_some() {
             // A partial pass has not seen the other files of a directory, so it cannot tell whether
             // the directory is empty. It only adds to the baseline.
@@ -168,7 +168,8 @@ fn report_missing(
         sync.folder,
         sync.options.remedy()
     );
-    if sync.options.delete || matches!(suspicion, Suspicion::Unmounted(_)) {
+    // Programs often recreate a subdirectory empty, and without --delete its objects are safe.
+    if sync.options.delete || directory == ROOT || matches!(suspicion, Suspicion::Unmounted(_)) {
         sync.options.report.fail(Fault::new(Kind::Conflict, detail));
     } else {
         sync.options.report.warn(&detail);

@@ -4,6 +4,7 @@
 
 mod all_buckets;
 mod baseline;
+mod claim;
 mod compare;
 pub mod continuous;
 mod destination;
@@ -27,11 +28,12 @@ use cli_transfer::filter::Filter;
 use cli_transfer::jobs::Jobs;
 use cli_transfer::remote::{Folder, RemoteFiles};
 use cli_transfer::report::Report;
-use cli_transfer::scan::Scan;
+use cli_transfer::scan::{Role, Scan};
 use cli_transfer::scope::Scope;
 use protocol_base::Fault;
 
 pub use self::all_buckets::AllBuckets;
+pub use self::claim::claim;
 pub use self::mirror::Mirror;
 pub use self::pass::Pass;
 pub use self::route::Route;
@@ -90,13 +92,13 @@ impl<'a> SyncContext<'a> {
     async fn list_remote(self) -> Result<Option<RemoteFiles>, Fault> {
         match self.options.scope() {
             Some(scope) => Box::pin(scoped_listing::list(scope, self)).await.map(Some),
-            None => self.folder.list(self.endpoints, self.options.filter, self.preserve).await,
+            None => self.folder.list(self.endpoints, self.options.filter).await,
         }
     }
 
-    async fn scan(self, follow_symlinks: bool) -> Result<Scan, Fault> {
+    async fn scan(self, role: Role) -> Result<Scan, Fault> {
         let scope = self.options.scope().cloned();
-        Scan::within(self.directory, self.options.filter, follow_symlinks, scope).await
+        Scan::within(self.directory, self.options.filter, role, scope).await
     }
 
     async fn retrying<T>(self, work: impl AsyncFn(bool) -> Result<T, Fault>) -> Result<T, Fault> {

@@ -44,8 +44,7 @@ async fn list_path(sync: SyncContext<'_>, path: &str) -> Result<RemoteFiles, Fau
     let location = BucketPrefix { bucket: name.bucket.clone(), prefix: name.key.clone() };
     // A key is the first of the keys that start with it. Unlike a read, a listing works for every
     // key, and tells a missing object from a missing bucket.
-    let request =
-        list_request(&location, false).parameter_if("metadata", sync.preserve.then_some(true));
+    let request = list_request(&location, false).parameter("metadata", true);
     let mut pages = Pages::new(sync.endpoints, request, Some(1), None);
     let mut first = None;
     while let Some(page) = pages.next::<Listing>().await? {
@@ -58,7 +57,7 @@ async fn list_path(sync: SyncContext<'_>, path: &str) -> Result<RemoteFiles, Fau
     }
     if !path.is_empty() && !path.ends_with('/') {
         let (folder, everything) = (Folder::new(location), Filter::default());
-        let below = folder.list(sync.endpoints, &everything, sync.preserve).await?;
+        let below = folder.list(sync.endpoints, &everything).await?;
         files
             .extend(below.into_iter().flatten().map(|(key, file)| (format!("{path}/{key}"), file)));
     }

@@ -408,11 +408,10 @@ impl RemoteSide for Bucket<'_> {
             local.modified,
         ));
         let source = source.with_entry(SEAL_ENTRY, upload.seal.map(|seal| format!("{seal:x}")));
-        let mut labels = match replaces {
+        let labels = match replaces {
             Some(_) => Labels::of(read_object(endpoints, &name, None).await?),
             None => Labels::default(),
         };
-        labels.preserve = true;
         let conditions =
             self.conditions(path, replaces.map(|it| it.version), upload.origin).await?;
         let basis = basis.map(|(path, object)| {

@@ -8,7 +8,6 @@ use cli_base::platform;
 use cli_client::endpoint::Endpoints;
 use cli_client::origin::Origin;
 use futures::stream::{FuturesUnordered, StreamExt};
-use protocol_api::FileAttributes;
 use protocol_base::cid::VersionedCid;
 use protocol_base::dag::{Selection, Traversal};
 use protocol_base::{Fault, Kind, car};
@@ -57,7 +56,7 @@ impl CarExport<'_> {
                 .map_err(failed);
         };
         let content = format!("car.{}", self.root.cid());
-        let part = PartialFile::open(&resolved, &content, FileAttributes::default())?;
+        let part = PartialFile::open(&resolved, &content, Default::default())?;
         part.clear()?;
         match self.write(part.handle()?.into(), progress).await {
             Ok(bytes) => blocking(move || part.commit(replace)).await.map(|()| bytes),

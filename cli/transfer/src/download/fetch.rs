@@ -19,7 +19,6 @@ use cli_base::output::Progress;
 use cli_client::endpoint::{BLOCK_REQUESTS_MAX, Endpoints};
 use cli_client::origin::Origin;
 use futures::stream::{FuturesUnordered, StreamExt};
-use protocol_api::FileAttributes;
 use protocol_base::dag::{BlockPaths, BlockRequest, ByteRange, DagError, Reader};
 use protocol_base::limits::{BLOCK_BYTES_MAX, CHUNK_BYTES};
 use protocol_base::{Cid, Codec, Fault, Kind};
@@ -28,6 +27,7 @@ use tokio::sync::mpsc;
 use super::partial::PartialFile;
 use super::seed::{Seed, leaf_at};
 use crate::dag::dag_fault;
+use crate::preserve::Restoration;
 use crate::{blocking, is_transient};
 
 /// The most pieces that can be queued for the writer thread. The queue absorbs brief disk stalls
@@ -73,7 +73,7 @@ impl Fetch<'_> {
         self,
         target: &Path,
         replace: bool,
-        attributes: FileAttributes,
+        attributes: Restoration,
     ) -> Result<DownloadSize, Fault> {
         let (part, written) = self.stage(target, attributes, None).await?;
         blocking(move || part.commit(replace)).await.map(|()| written)
@@ -83,7 +83,7 @@ impl Fetch<'_> {
     pub async fn stage(
         self,
         target: &Path,
-        attributes: FileAttributes,
+        attributes: Restoration,
         seed: Option<&Path>,
     ) -> Result<(PartialFile, DownloadSize), Fault> {
         let is_whole = self.range == ByteRange::default();

@@ -8,8 +8,9 @@ use std::path::{Path, PathBuf};
 
 use cli_base::failure::io_fault;
 use cli_base::platform::{self, rename_new};
-use protocol_api::FileAttributes;
 use protocol_base::{Cid, Codec, Fault, Kind};
+
+use crate::preserve::Restoration;
 
 /// Longest name of a partial file. Encrypting file systems such as eCryptfs allow no more.
 const NAME_BYTES_MAX: usize = 143;
@@ -57,14 +58,14 @@ pub struct PartialFile {
     file: File,
     path: PathBuf,
     target: PathBuf,
-    attributes: FileAttributes,
+    attributes: Restoration,
 }
 
 impl PartialFile {
     /// Opens or creates the partial file of `target`. `content` identifies the data being
     /// downloaded and becomes part of the file name. [`Self::commit`] applies `attributes` to the
     /// file.
-    pub fn open(target: &Path, content: &str, attributes: FileAttributes) -> Result<Self, Fault> {
+    pub fn open(target: &Path, content: &str, attributes: Restoration) -> Result<Self, Fault> {
         let name = target.file_name().unwrap_or_default().to_string_lossy();
         let mut name = format!(".{name}.{content}.part");
         if name.len() > NAME_BYTES_MAX {
@@ -79,8 +80,8 @@ impl PartialFile {
         // The final mode may be restrictive, so other users must not be able to read the partial
         // file in the meantime.
         let is_replacement = existing(target)?.is_some_and(|found| found.is_file());
-        let is_private = is_replacement || attributes.mode().is_some();
-        let (file, is_new) = platform::open_or_create(&path, is_private).map_err(failed)?;
+        let mode = if is_replacement { 0 } else { attributes.stored.mode().unwrap_or(0o666) };
+        let (file, is_new) = platform::open_or_create(&path, mode | 0o600).map_err(failed)?;
         // Some network file systems have no locks; the download proceeds there.
         let is_locked = matches!(file.try_lock(), Err(TryLockError::WouldBlock));
         // The previous lock holder may have renamed the file since it was opened.
@@ -121,7 +122,7 @@ impl PartialFile {
         if replace {
             platform::inherit(&self.file, &self.target);
         }
-        let applied = crate::preserve::apply(self.attributes, &self.file);
+        let applied = self.attributes.apply(&self.file);
         let failed = |error: io::Error| io_fault("cannot write", &self.target, &error);
         let renamed = applied.and_then(|()| self.file.sync_all()).map_err(failed).and_then(|()| {
             check()?;
@@ -160,7 +161,7 @@ mod tests {
     use super::PartialFile;
 
     fn open(target: &std::path::Path) -> Result<PartialFile, protocol_base::Fault> {
-        PartialFile::open(target, "cid", protocol_api::FileAttributes::default())
+        PartialFile::open(target, "cid", Default::default())
     }
 
     #[test]

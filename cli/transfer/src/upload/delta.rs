@@ -69,7 +69,7 @@ impl Uploader<'_> {
         };
         let root = staged.root;
         let request = |lease: &Lease, root: Root| {
-            lease.name(root, source, name, labels).map(|it| origin.apply(it).conditions(conditions))
+            Ok(origin.apply(lease.name(root, source, name, labels)).conditions(conditions))
         };
         let committed = staged.commit::<Object>(self.endpoints, operation, request).await;
         // A restricted user's quota is charged for the whole basis until the commit.

@@ -34,8 +34,6 @@ pub struct Labels {
     pub public: bool,
     /// The media type, or `None` to guess it from the file's name.
     pub content_type: Option<String>,
-    /// Whether to store the file's mode and modification time.
-    pub preserve: bool,
 }
 
 impl Labels {
@@ -45,7 +43,6 @@ impl Labels {
             tags: object.tags.into_iter().map(|(name, value)| Tag { name, value }).collect(),
             public: object.public,
             content_type: Some(object.content_type),
-            preserve: false,
         }
     }
 

@@ -46,6 +46,8 @@ pub struct Source {
     attributes: Option<FileAttributes>,
     /// An entry of user metadata to store with the attributes.
     entry: Option<(&'static str, String)>,
+    /// The media type of a symlink or folder, whose name says nothing about it.
+    pub(crate) content_type: Option<&'static str>,
     /// The CID that an earlier read found, with the fixed chunker.
     known_cid: Option<Cid>,
     input: Input,
@@ -100,6 +102,7 @@ impl Source {
                 opened,
                 attributes: None,
                 entry: None,
+                content_type: None,
                 known_cid: None,
                 input: Input::Stream { head, rest },
             };
@@ -124,33 +127,40 @@ impl Source {
             opened: Some(Arc::new(metadata)),
             attributes: None,
             entry: None,
+            content_type: None,
             known_cid: None,
             input,
         }
     }
 
+    /// Opens an entry of a tree, which is a symlink if there is a signer for it.
+    pub fn entry(path: &Path, signer: Option<&Signer>) -> Result<Self, Fault> {
+        signer.map_or_else(|| Self::file(path), |signer| Self::symlink(path, signer))
+    }
+
     /// Reads a symlink, whose object contains its target.
     pub fn symlink(path: &Path, signer: &Signer) -> Result<Self, Fault> {
         let failed = |error| io_fault("cannot read", path, &error);
-        let attributes = preserve::of_file(&path.symlink_metadata().map_err(failed)?);
+        let metadata = path.symlink_metadata().map_err(failed)?;
         let target = symlink::local_target(path).map_err(failed)?;
         let mark = signer.mark(&target);
-        let source = Self::of_bytes(path, target.into(), attributes.with_mode(None));
+        let source = Self::of_bytes(path, &metadata, target.into(), "application/octet-stream");
         Ok(source.with_entry(symlink::MARK_ENTRY, Some(mark)))
     }
 
     /// Describes a directory, whose object is an empty marker.
     pub fn folder(path: &Path) -> Result<Self, Fault> {
         let metadata = path.metadata().map_err(|error| io_fault("cannot read", path, &error))?;
-        Ok(Self::of_bytes(path, Bytes::new(), preserve::of_file(&metadata)))
+        Ok(Self::of_bytes(path, &metadata, Bytes::new(), "application/x-directory"))
     }
 
-    fn of_bytes(path: &Path, head: Bytes, attributes: FileAttributes) -> Self {
+    fn of_bytes(path: &Path, metadata: &Metadata, head: Bytes, content_type: &'static str) -> Self {
         Self {
             path: path.to_owned(),
             opened: None,
-            attributes: Some(attributes),
+            attributes: Some(preserve::of_file(metadata)),
             entry: None,
+            content_type: Some(content_type),
             known_cid: None,
             input: Input::Stream { head, rest: None },
         }
@@ -174,10 +184,10 @@ impl Source {
         self.known_cid.filter(|_| chunker == Chunker::Fixed)
     }
 
-    pub(crate) fn user_metadata(&self) -> Result<BTreeMap<String, String>, Fault> {
-        let mut metadata = self.attributes()?.to_metadata();
+    pub(crate) fn user_metadata(&self) -> BTreeMap<String, String> {
+        let mut metadata = self.attributes().unwrap_or_default().to_metadata();
         metadata.extend(self.entry.clone().map(|(name, value)| (name.to_owned(), value)));
-        Ok(metadata)
+        metadata
     }
 
     /// Returns the state of a regular file when it was opened.
@@ -244,13 +254,14 @@ impl Source {
         }
     }
 
-    /// Returns the mode and modification time of a regular file.
-    pub fn attributes(&self) -> Result<FileAttributes, Fault> {
-        self.attributes.or_else(|| self.metadata().map(preserve::of_file)).ok_or_else(|| {
-            let detail =
-                format!("cannot upload {} with --preserve: it is not a regular file", self.name());
-            Fault::new(Kind::Invalid, detail)
-        })
+    /// Returns the mode and modification time, which a pipe lacks.
+    fn attributes(&self) -> Option<FileAttributes> {
+        self.attributes.or_else(|| self.metadata().map(preserve::of_file))
+    }
+
+    /// Whether the input is a pipe or standard input that had no bytes, as after a failed command.
+    pub fn is_empty_stream(&self) -> bool {
+        matches!(&self.input, Input::Stream { head, .. } if head.is_empty())
     }
 
     pub fn is_rereadable(&self) -> bool {
@@ -290,7 +301,7 @@ impl Source {
             })?;
             written.map_err(failed)?;
             let (attributes, input) =
-                (source.attributes().ok(), Input::File { file: Arc::new(file), bytes });
+                (source.attributes(), Input::File { file: Arc::new(file), bytes });
             Ok(Self { opened: None, attributes, input, ..source })
         })
         .await

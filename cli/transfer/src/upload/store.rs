@@ -71,14 +71,12 @@ impl Uploader<'_> {
         for Tag { name, value } in &labels.tags {
             request = request.parameter("tag", format!("{name}={value}"));
         }
-        let metadata = labels.preserve.then(|| source.user_metadata()).transpose()?;
-        for (name, value) in metadata.iter().flatten() {
+        for (name, value) in source.user_metadata() {
             request = request.parameter("metadata", format!("{name}={value}"));
         }
-        let request =
-            with_date(request, source).parameter_if("public", labels.public.then_some(true));
+        let request = request.parameter_if("public", labels.public.then_some(true));
         let commit = |lease: &Lease, root: Root| {
-            Ok(lease.name(root, source, name, labels)?.conditions(conditions))
+            Ok(lease.name(root, source, name, labels).conditions(conditions))
         };
         let (root, response) = match self.send_whole(source, request).await? {
             Some(stored) => stored,
@@ -91,6 +89,16 @@ impl Uploader<'_> {
             Fault::new(Kind::Internal, format!("cannot parse the response for {name}: {error}"))
         })?;
         Ok((root, object))
+    }
+
+    /// Stores the marker of a local directory, unless the marker exists or the directory has vanished.
+    pub async fn put_folder(self, path: &Path, name: &Name) -> Result<(), Fault> {
+        let (labels, conditions) = (Labels::default(), Preconditions::absent());
+        let put = async |source: &Source| self.put(source, name, &labels, &conditions).await;
+        match with_live_file(|| Source::folder(path), put).await {
+            Err(fault) if fault.kind != Kind::Precondition => Err(fault),
+            Ok(_) | Err(_) => Ok(()),
+        }
     }
 
     /// Sends `source` as the body of `request`. Returns `None` if it has to be staged instead.
@@ -178,13 +186,7 @@ impl Uploader<'_> {
 
 impl Lease {
     /// Returns the request that commits `source`, whose blocks are in this upload, as an object.
-    pub fn name(
-        &self,
-        root: Root,
-        source: &Source,
-        name: &Name,
-        labels: &Labels,
-    ) -> Result<ApiRequest, Fault> {
+    pub fn name(&self, root: Root, source: &Source, name: &Name, labels: &Labels) -> ApiRequest {
         let op = ObjectOp::Name {
             cid: root.cid.to_string(),
             upload: self.id.clone(),
@@ -193,23 +195,22 @@ impl Lease {
             content_type: labels.content_type.clone().or_else(|| Some(guess_type(source, name))),
             public: labels.public,
         };
-        let metadata = labels.preserve.then(|| source.user_metadata()).transpose()?;
+        let metadata = Some(source.user_metadata()).filter(|entries| !entries.is_empty());
         let operation = format!("upload {} to {name}", source.name());
         let request = ApiRequest::write(Method::POST, name.path("objects"), operation);
-        let request = with_date(request, source);
-        Ok(request.json(&ObjectRequest { op, metadata }).timeout(commit_timeout(root.size >> 20)))
+        request.json(&ObjectRequest { op, metadata }).timeout(commit_timeout(root.size >> 20))
     }
 }
 
 /// Uploads a file of a tree that may be in use. Starts over if the file changes while it is read,
 /// and returns `None` if it was deleted after the scan.
 pub async fn with_live_file<T>(
-    path: &Path,
+    open: impl Fn() -> Result<Source, Fault>,
     upload: impl AsyncFn(&Source) -> Result<T, Fault>,
 ) -> Result<Option<T>, Fault> {
     let mut attempt = 1;
     loop {
-        let source = match Source::file(path) {
+        let source = match open() {
             Err(fault) if fault.kind == Kind::NotFound => return Ok(None),
             source => source?,
         };
@@ -222,17 +223,10 @@ pub async fn with_live_file<T>(
     }
 }
 
-/// Adds the modification time of a regular file.
-fn with_date(request: ApiRequest, source: &Source) -> ApiRequest {
-    match source.attributes().ok().and_then(|it| it.to_metadata().remove("mtime")) {
-        Some(seconds) => request.header("x-oc-mtime", seconds),
-        None => request,
-    }
-}
-
 /// Guesses the media type from the file name, or else from the key.
 fn guess_type(source: &Source, name: &Name) -> String {
     let guess = |name: &str| mime_guess::from_path(name).first_raw();
-    let guessed = guess(&source.name()).or_else(|| guess(&name.key));
+    let guessed =
+        source.content_type.or_else(|| guess(&source.name())).or_else(|| guess(&name.key));
     guessed.unwrap_or("application/octet-stream").to_owned()
 }

@@ -19,6 +19,7 @@ use protocol_metadata::metadata::DIRECTORY_TYPE;
 
 use super::lease::{Lease, commit_timeout};
 use super::resumable::{self, StagedFile};
+use super::source::Source;
 use super::store::{Uploader, with_live_file};
 use crate::JOBS_DEFAULT;
 use crate::report::Report;
@@ -56,7 +57,7 @@ pub async fn upload(
     check_limits(scan).map_err(|reason| {
         Fault::new(Kind::Invalid, format!("cannot {operation}: {reason}; use --to without --tree"))
     })?;
-    scan.report_omissions(path, true, report);
+    scan.report_omissions(path, report);
     if report.is_stopped() {
         return Ok(None);
     }
@@ -145,10 +146,11 @@ impl TreeUpload<'_> {
             let path = self.path.join(relative);
             let root = match kind {
                 EntryKind::File { .. } => self.file(&path).await?,
-                EntryKind::Symlink => self.symlink(&path).await?,
+                EntryKind::Symlink { .. } => self.symlink(&path).await?,
                 EntryKind::Directory
                 | EntryKind::Partial
                 | EntryKind::Skipped(_)
+                | EntryKind::Unsupported(_)
                 | EntryKind::Excluded => return Ok(()),
             };
             match root {
@@ -210,17 +212,21 @@ impl TreeUpload<'_> {
     }
 
     async fn file(&self, path: &Path) -> Result<Option<Root>, Fault> {
-        with_live_file(path, async |source| {
-            if !resumable::applies(self.uploader, source) {
-                return self.lease.stream(self.uploader, source).await;
-            }
-            let operation = format!("upload {}", source.name());
-            let mut staged = resumable::stage(self.uploader, source, self.name, &operation).await?;
-            staged.close_journal();
-            let root = staged.root;
-            self.staged.borrow_mut().push(staged);
-            Ok(root)
-        })
+        with_live_file(
+            || Source::file(path),
+            async |source| {
+                if !resumable::applies(self.uploader, source) {
+                    return self.lease.stream(self.uploader, source).await;
+                }
+                let operation = format!("upload {}", source.name());
+                let mut staged =
+                    resumable::stage(self.uploader, source, self.name, &operation).await?;
+                staged.close_journal();
+                let root = staged.root;
+                self.staged.borrow_mut().push(staged);
+                Ok(root)
+            },
+        )
         .await
     }
 

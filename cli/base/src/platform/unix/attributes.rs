@@ -5,7 +5,7 @@ use std::io;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::Path;
 
-use rustix::fs::{Timespec, Timestamps, UTIME_NOW, XattrFlags};
+use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, UTIME_NOW, XattrFlags};
 
 use super::files::open_regular;
 
@@ -17,19 +17,31 @@ pub fn open_for_attributes(path: &Path) -> io::Result<File> {
     open_regular(path).map(|(file, _)| file)
 }
 
+/// Like [`open_for_attributes`], for a directory.
+pub fn open_directory(path: &Path) -> io::Result<File> {
+    File::open(path)
+}
+
 pub fn set_mode(file: &File, mode: u32) -> io::Result<()> {
     file.set_permissions(Permissions::from_mode(mode))
 }
 
 /// Sets the modification time, given as Unix seconds and non-negative nanoseconds.
 pub fn set_modified(file: &File, time: (i64, i64)) -> io::Result<()> {
-    let (tv_sec, tv_nsec) = time;
-    let times = Timestamps {
+    Ok(rustix::fs::futimens(file, &timestamps(time))?)
+}
+
+/// Like [`set_modified`], for a symlink itself.
+pub fn set_symlink_modified(path: &Path, time: (i64, i64)) -> io::Result<()> {
+    Ok(rustix::fs::utimensat(CWD, path, &timestamps(time), AtFlags::SYMLINK_NOFOLLOW)?)
+}
+
+const fn timestamps((tv_sec, tv_nsec): (i64, i64)) -> Timestamps {
+    Timestamps {
         // Drivers on libfuse 2, such as exfat-fuse, ignore a request that omits one of the times.
         last_access: Timespec { tv_sec: 0, tv_nsec: UTIME_NOW },
         last_modification: Timespec { tv_sec, tv_nsec },
-    };
-    Ok(rustix::fs::futimens(file, &times)?)
+    }
 }
 
 /// Copies owner, permissions, ACL and extended attributes from the file being replaced, as far as

@@ -18,6 +18,11 @@ pub fn create_private(directory: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(directory)
 }
 
+/// Creates one directory with `mode`, narrowed by the umask.
+pub fn create_directory(directory: &Path, mode: u32) -> io::Result<()> {
+    DirBuilder::new().mode(mode).create(directory)
+}
+
 /// Returns a short path of an open directory, which is valid until the directory is closed.
 #[cfg(target_os = "linux")]
 #[must_use]

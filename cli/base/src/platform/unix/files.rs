@@ -20,9 +20,9 @@ pub fn open_regular(path: &Path) -> io::Result<(File, Metadata)> {
 }
 
 /// Opens a file for reading and writing without following a symlink. Also returns whether the file
-/// is new. With `is_private`, other users cannot open a new file.
-pub fn open_or_create(path: &Path, is_private: bool) -> io::Result<(File, bool)> {
-    let mode = Mode::from_raw_mode(if is_private { 0o600 } else { 0o666 });
+/// is new. A new file gets `mode`, narrowed by the umask.
+pub fn open_or_create(path: &Path, mode: u32) -> io::Result<(File, bool)> {
+    let mode = Mode::from_bits_truncate(mode as _);
     let flags = OFlags::RDWR | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     match rustix::fs::open(path, flags | OFlags::CREATE | OFlags::EXCL, mode) {
         Err(Errno::EXIST) => Ok((File::from(rustix::fs::open(path, flags, mode)?), false)),

@@ -6,7 +6,7 @@ use std::os::windows::fs::{MetadataExt, OpenOptionsExt};
 use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 
-use super::files::open_regular;
+use super::files::{FILE_FLAG_BACKUP_SEMANTICS, open_regular};
 use super::process::system_command;
 
 const GENERIC_READ: u32 = 0x8000_0000;
@@ -19,6 +19,11 @@ pub fn open_for_attributes(path: &Path) -> io::Result<File> {
     let writable = File::options().read(true).write(true).open(path);
     writable
         .or_else(|_| File::options().access_mode(GENERIC_READ | FILE_WRITE_ATTRIBUTES).open(path))
+}
+
+pub fn open_directory(path: &Path) -> io::Result<File> {
+    let access = GENERIC_READ | FILE_WRITE_ATTRIBUTES;
+    File::options().access_mode(access).custom_flags(FILE_FLAG_BACKUP_SEMANTICS).open(path)
 }
 
 pub fn set_mode(_file: &File, _mode: u32) -> io::Result<()> {
@@ -36,6 +41,11 @@ pub fn set_modified(file: &File, time: (i64, i64)) -> io::Result<()> {
     };
     let time = whole.and_then(|at| at.checked_add(Duration::from_nanos(nanos.unsigned_abs())));
     file.set_modified(time.ok_or(io::ErrorKind::InvalidInput)?)
+}
+
+/// The client creates no symlinks on Windows.
+pub fn set_symlink_modified(_path: &Path, _time: (i64, i64)) -> io::Result<()> {
+    Ok(())
 }
 
 /// Copies nothing. The new file keeps the ACL that it inherited from its directory.

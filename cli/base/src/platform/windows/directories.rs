@@ -19,6 +19,10 @@ pub fn create_private(directory: &Path) -> io::Result<()> {
     fs::create_dir_all(directory)
 }
 
+pub fn create_directory(directory: &Path, _mode: u32) -> io::Result<()> {
+    fs::create_dir(directory)
+}
+
 /// Always fails. Creating a symlink needs a privilege, and the type of its target.
 pub fn create_symlink(_target: &[u8], _path: &Path) -> io::Result<()> {
     Err(io::Error::new(ErrorKind::InvalidInput, "symlinks are not supported on Windows"))

@@ -29,7 +29,7 @@ pub fn open_regular(path: &Path) -> io::Result<(File, Metadata)> {
 }
 
 /// A new file always inherits the ACL of its directory.
-pub fn open_or_create(path: &Path, _is_private: bool) -> io::Result<(File, bool)> {
+pub fn open_or_create(path: &Path, _mode: u32) -> io::Result<(File, bool)> {
     let mut options = File::options();
     options.read(true).write(true).custom_flags(FILE_FLAG_OPEN_REPARSE_POINT);
     match options.clone().create_new(true).open(path) {

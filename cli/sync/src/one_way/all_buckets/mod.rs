@@ -26,7 +26,7 @@ use cli_transfer::download::partial::existing;
 use cli_transfer::download::tree;
 use cli_transfer::filter::Filter;
 use cli_transfer::remote::{Folder, RemoteFile, RemoteFiles};
-use protocol_api::{Buckets, FileAttributes, Listing, Object};
+use protocol_api::{Buckets, Listing, Object};
 use protocol_base::dag::{ByteRange, Content};
 use protocol_base::{Cid, Fault, Kind};
 
@@ -206,7 +206,7 @@ impl AllBuckets<'_> {
     }
 
     async fn list(self, source: &Source) -> Result<RemoteFiles, Fault> {
-        let Self { endpoints, preserve, .. } = self;
+        let endpoints = self.endpoints;
         let describe = |name: Name, mut object: Object| {
             // The time of the upload is the best date for a file that recorded none.
             if let Ok(uploaded) = DateTime::parse_from_rfc3339(&object.modified) {
@@ -217,7 +217,7 @@ impl AllBuckets<'_> {
         };
         if source.file.is_none() {
             let everything = &Filter::default();
-            let files = source.folder.list_as(endpoints, everything, preserve, describe).await?;
+            let files = source.folder.list_as(endpoints, everything, true, describe).await?;
             return Ok(files.unwrap_or_default());
         }
         let name = source.folder.listed_name("");
@@ -263,7 +263,7 @@ impl AllBuckets<'_> {
                 let progress = &report.start_progress(&relative, Some(size));
                 let range = ByteRange::default();
                 let fetch = Fetch { endpoints, origin, cid, root, ancestors: &[], range, progress };
-                let (part, _) = fetch.stage(&target, FileAttributes::default(), None).await?;
+                let (part, _) = fetch.stage(&target, Default::default(), None).await?;
                 blocking(move || part.commit(false)).await?;
             }
         }

@@ -71,7 +71,7 @@ impl Mirror<'_> {
             self.list_source(&lineage),
         );
         let listings = &Box::pin(listings).await?;
-        let mut state = SyncState::new(paths(listings));
+        let mut state = SyncState::new(paths(listings, destination.folder.has_own_marker()));
         let changed = state.paths.iter().filter(|path| path.is_unstored());
         let changed = changed.filter_map(|path| path.source.file());
         let bytes = changed.clone().map(|file| file.size).fold(0, u64::saturating_add);
@@ -183,11 +183,13 @@ impl Transport for Copier<'_> {
     }
 }
 
-/// Leaves out the marker of the folder itself, which has no counterpart in a whole bucket.
-fn paths(listings: &Listings<Entries, Entry>) -> Vec<PathState<'_>> {
+/// Leaves out the marker of the folder itself, unless it records a mode that the destination can take.
+fn paths(listings: &Listings<Entries, Entry>, takes_marker: bool) -> Vec<PathState<'_>> {
     let Listings { source, destination, lost } = listings;
     let mut paths = Vec::with_capacity(source.len());
-    for (key, entry) in source.iter().filter(|(key, entry)| !key.is_empty() || entry.size > 0) {
+    for (key, entry) in source.iter().filter(|(key, entry)| {
+        !key.is_empty() || entry.size > 0 || (takes_marker && entry.has_mode)
+    }) {
         let copy = destination.get(key);
         let listed = copy.map_or(Listed::Absent, |copy| copy.listed(lost));
         let path = PathState::new(key, entry.listed(&BTreeMap::new()), listed);

@@ -11,6 +11,7 @@ use cli_client::metadata::{cid_of, customer_key_fault};
 use cli_client::origin::Origin;
 use cli_client::request::{ApiRequest, Preconditions};
 use cli_client::response::json_body;
+use cli_transfer::symlink::{MARK_ENTRY, Signer};
 use cli_transfer::upload::journal::RESUME_WINDOW;
 use cli_transfer::upload::lease::{Lease, commit_timeout};
 use cli_transfer::upload::options::Storage;
@@ -22,7 +23,7 @@ use protocol_api::{Object, ObjectOp, ObjectRequest};
 use protocol_base::limits::CHUNK_BYTES;
 use protocol_base::{Cid, Codec, Fault, Kind};
 use reqwest::Method;
-use tokio::sync::Semaphore;
+use tokio::sync::{OnceCell, Semaphore};
 
 use super::Mirror;
 use super::blocks::{BlockCopy, held};
@@ -47,6 +48,8 @@ pub(super) struct Copier<'a> {
     slots: Semaphore,
     /// For a root that the pass needs, a key in the destination that has it.
     holders: RefCell<BTreeMap<Cid, String>>,
+    /// The user's signers in the source and the destination.
+    signers: OnceCell<(Signer, Signer)>,
 }
 
 /// An object in the destination whose blocks a new version can reuse.
@@ -82,7 +85,14 @@ impl<'a> Copier<'a> {
             .filter(|(_, entry)| !listings.lost.contains_key(&entry.cid))
             .map(|(key, entry)| (entry.cid, key.clone()));
         let holders = RefCell::new(holders.collect());
-        Self { mirror, listings, progress, slots: Semaphore::new(BLOCK_REQUESTS_MAX), holders }
+        Self {
+            mirror,
+            listings,
+            progress,
+            slots: Semaphore::new(BLOCK_REQUESTS_MAX),
+            holders,
+            signers: OnceCell::new(),
+        }
     }
 
     /// Brings the latest version of one key to the destination.
@@ -92,7 +102,7 @@ impl<'a> Copier<'a> {
         // A listing hides the labels of an object that the user may not read, but this read fails.
         let mut latest = side.read(key).await?;
         for _ in 0..FILE_ATTEMPTS_MAX {
-            let Some(source) = latest else {
+            let Some(mut source) = latest else {
                 report.skip(&format!("{}{key}", side.folder), "it was deleted during the sync");
                 return Ok(());
             };
@@ -104,6 +114,7 @@ impl<'a> Copier<'a> {
                 );
                 return Err(Fault::new(Kind::Precondition, detail));
             }
+            Box::pin(self.sign_symlink(&mut source)).await?;
             let fault = match Box::pin(self.update(key, &source, is_retry)).await {
                 // A replaced version may lose its blocks, and the user may lose access to them.
                 Err(fault) if fault.kind == Kind::NotFound => fault,
@@ -117,6 +128,19 @@ impl<'a> Copier<'a> {
         let detail =
             format!("cannot copy {}{key}: it keeps changing; run the command again", side.folder);
         Err(Fault::new(Kind::Precondition, detail))
+    }
+
+    /// Keeps the user's own symlink theirs, so that a restore from the copy does not confine it.
+    async fn sign_symlink(&self, object: &mut StoredObject) -> Result<(), Fault> {
+        let Some(mark) = object.labels.metadata.get_mut(MARK_ENTRY) else { return Ok(()) };
+        let [from, to] = [self.mirror.source, self.mirror.destination]
+            .map(|it| Signer::fetch(it.endpoints, None));
+        let (from, to) =
+            self.signers.get_or_try_init(|| futures::future::try_join(from, to)).await?;
+        if let Some(signed) = from.mark_of_copy(&object.owner, mark, object.cid, to) {
+            *mark = signed;
+        }
+        Ok(())
     }
 
     async fn update(&self, key: &str, source: &StoredObject, is_retry: bool) -> Result<(), Fault> {

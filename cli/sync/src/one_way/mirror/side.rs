@@ -8,7 +8,8 @@ use cli_client::metadata::cid_of;
 use cli_client::request::ApiRequest;
 use cli_plan::one_way::{Condition, Difference, Listed};
 use cli_transfer::filter::Filter;
-use protocol_api::{Listing, Object};
+use cli_transfer::symlink::MARK_ENTRY;
+use protocol_api::{FileAttributes, Listing, Object};
 use protocol_base::{Cid, Codec, Fault, Kind};
 
 use crate::remote::Side;
@@ -20,6 +21,7 @@ pub(super) struct StoredObject {
     pub(super) cid: Cid,
     pub(super) size: u64,
     pub(super) version: String,
+    pub(super) owner: String,
     pub(super) labels: ObjectLabels,
     pub(super) public: bool,
     /// Whether its blocks hold ciphertext (SSE-C).
@@ -41,6 +43,7 @@ pub(super) struct Entry {
     pub(super) size: u64,
     pub(super) version: String,
     pub(super) customer_key: bool,
+    pub(super) has_mode: bool,
     /// A hash, because the labels themselves can take several KiB.
     labels: Cid,
 }
@@ -55,6 +58,7 @@ impl StoredObject {
             name,
             size: object.size,
             version: object.version.unwrap_or_default(),
+            owner: object.owner,
             labels: ObjectLabels {
                 content_type: object.content_type,
                 tags: object.tags,
@@ -69,12 +73,17 @@ impl StoredObject {
 impl Entry {
     pub(super) fn of(object: &StoredObject) -> Self {
         let ObjectLabels { content_type, tags, metadata } = &object.labels;
-        let labels = serde_json::to_vec(&(content_type, tags, metadata)).expect("keys are strings");
+        // Each cluster has its own signature of a symlink.
+        let metadata =
+            metadata.iter().map(|(name, value)| (name, (name != MARK_ENTRY).then_some(value)));
+        let labels = serde_json::to_vec(&(content_type, tags, Vec::from_iter(metadata)))
+            .expect("keys are strings");
         Self {
             cid: object.cid,
             size: object.size,
             version: object.version.clone(),
             customer_key: object.customer_key,
+            has_mode: FileAttributes::parse(&object.labels.metadata).mode().is_some(),
             labels: Cid::of(Codec::Raw, &labels),
         }
     }

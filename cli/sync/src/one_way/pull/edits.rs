@@ -1,6 +1,7 @@
-//! Keeps a copy of a locally edited file before a one-way download replaces or deletes it.
+//! Puts in the local trash what a one-way download deletes, and the edits that it replaces.
 
-use std::fs::Metadata;
+use std::fs::{self, Metadata};
+use std::io::ErrorKind;
 use std::path::PathBuf;
 
 use cli_base::failure::io_fault;
@@ -30,13 +31,11 @@ impl EditCheck {
     /// Copies the file to the trash if it was edited, and returns the warning to print. Blocks.
     pub(super) fn run(&self) -> Result<Option<String>, Fault> {
         let path = self.root.join(&self.relative);
+        if path.is_symlink() {
+            let is_synced = self.record.is_some_and(|record| record.matches_symlink(&path));
+            return if is_synced { Ok(None) } else { self.discard() };
+        }
         let trash = Trash::new(&self.root);
-        let refusal = |reason: &str| {
-            Fault::new(
-                Kind::Conflict,
-                format!("cannot keep a copy of {}: {reason}", path.display()),
-            )
-        };
         let mut warning = None;
         for _ in 0..FILE_ATTEMPTS_MAX {
             let Some(before) = existing(&path)?.filter(Metadata::is_file) else {
@@ -44,11 +43,7 @@ impl EditCheck {
             };
             let before = Stamp::of(&before);
             if !self.record.is_some_and(|record| record.matches(&path, before)) {
-                if self.is_trash_name_taken {
-                    return Err(refusal(&format!(
-                        "the trash needs the name {STATE_DIRECTORY}, which the source uses; move the file away"
-                    )));
-                }
+                self.check_trash()?;
                 if self.dry_run {
                     return Ok(Some(self.warning("would be kept in", trash.directory())));
                 }
@@ -62,7 +57,47 @@ impl EditCheck {
                 return Ok(warning);
             }
         }
-        Err(refusal("it keeps changing; close it and run the command again"))
+        Err(self.refusal("it keeps changing; close it and run the command again"))
+    }
+
+    /// Moves the file or symlink to the trash. Returns a warning if it was edited after a sync. Blocks.
+    pub(super) fn discard(&self) -> Result<Option<String>, Fault> {
+        let (path, trash) = (self.root.join(&self.relative), Trash::new(&self.root));
+        self.check_trash()?;
+        let stamp = Stamp::at(&path);
+        let is_synced = self.record.is_some_and(|record| match stamp {
+            Some(stamp) if !path.is_symlink() => {
+                record.matches(&path, stamp) && stamp.is_current(&path)
+            }
+            Some(_) | None => record.matches_symlink(&path),
+        });
+        let is_edited = self.record.is_some() && !is_synced;
+        if self.dry_run {
+            return Ok(is_edited.then(|| self.warning("would be kept in", trash.directory())));
+        }
+        let take = if is_synced { Trash::take_synced } else { Trash::take };
+        let kept = match take(&trash, &path, &self.relative) {
+            Err(error) if error.kind() == ErrorKind::CrossesDevices => trash
+                .keep_copy(&path, &self.relative)
+                .and_then(|kept| fs::remove_file(&path).map(|()| kept)),
+            kept => kept,
+        };
+        let kept = kept.map_err(|error| io_fault("cannot move to the trash", &path, &error))?;
+        Ok(is_edited.then(|| self.warning("is kept at", kept)))
+    }
+
+    fn check_trash(&self) -> Result<(), Fault> {
+        if !self.is_trash_name_taken {
+            return Ok(());
+        }
+        Err(self.refusal(&format!(
+            "the trash needs the name {STATE_DIRECTORY}, which the source uses; move the file away"
+        )))
+    }
+
+    fn refusal(&self, reason: &str) -> Fault {
+        let path = self.root.join(&self.relative);
+        Fault::new(Kind::Conflict, format!("cannot keep a copy of {}: {reason}", path.display()))
     }
 
     fn warning(&self, outcome: &str, place: PathBuf) -> String {

@@ -7,8 +7,10 @@ use std::path::Path;
 use cli_base::platform::{check_download_path, open_regular};
 use cli_base::target::parents;
 use cli_plan::one_way::{Condition, Listed, PathState, Uncopyable};
-use cli_transfer::remote::{RemoteFiles, has_children};
+use cli_transfer::remote::{RemoteFiles, children, has_children, has_files_below};
 use cli_transfer::scan::{EntryKind, Scan};
+
+use crate::one_way::ledger::Ledger;
 
 /// Whether a key is a plain relative path. An empty object whose key ends in a slash marks a folder.
 pub(crate) fn is_safe_key(key: &str, size: u64) -> bool {
@@ -27,18 +29,24 @@ pub(super) fn remove_unwritable(remote: &mut RemoteFiles) -> BTreeMap<String, Un
         }
         is_safe
     });
-    let clashing = remote.keys().filter(|key| has_children(remote, key));
+    let clashing = remote.keys().filter(|key| has_files_below(remote, key));
     unwritable.extend(clashing.map(|key| (key.clone(), Uncopyable::FolderName)));
     remote.retain(|key, _| !unwritable.contains_key(key));
+    // A backup deletes nothing, so it can have both a file and an empty folder that once had its name.
+    let empty = BTreeSet::from_iter(remote.keys().flat_map(|key| children(remote, key)).cloned());
+    remote.retain(|key, _| !empty.contains(key));
     unwritable
 }
 
 /// Returns the files of both sides. `local` is empty unless the sync deletes.
+///
+/// A local symlink counts only if a sync made it, or if the source has a symlink in its place.
 pub(super) async fn paths<'a>(
     directory: &Path,
     remote: &'a RemoteFiles,
     unwritable: &'a BTreeMap<String, Uncopyable>,
     local: &'a Scan,
+    ledger: &Ledger<'_>,
 ) -> Vec<PathState<'a>> {
     let mut paths = Vec::with_capacity(remote.len());
     // On a case-insensitive file system, deleting `a` after downloading `A` would delete `A`.
@@ -48,13 +56,17 @@ pub(super) async fn paths<'a>(
     });
     let mut respelled = BTreeSet::new();
     for (path, size) in local.files() {
-        if remote.contains_key(path) || unwritable.contains_key(path) {
+        let is_symlink = local.is_symlink(path);
+        if remote.contains_key(path)
+            || unwritable.contains_key(path)
+            || (is_symlink && !ledger.has_symlink(path))
+        {
             continue;
         }
         // Lets Ctrl-C interrupt a long listing.
         tokio::task::consume_budget().await;
         let condition = match open_regular(&directory.join(path)) {
-            Err(error) if error.kind() == ErrorKind::PermissionDenied => {
+            Err(error) if error.kind() == ErrorKind::PermissionDenied && !is_symlink => {
                 Condition::Uncopyable(Uncopyable::NoPermission)
             }
             Ok(_) | Err(_) => Condition::Readable,
@@ -73,7 +85,12 @@ pub(super) async fn paths<'a>(
         let size = match local.entries.get(key) {
             Some(EntryKind::File { bytes }) => Some(*bytes),
             _ if !respelled.is_empty() && respelled.contains(&key.to_lowercase()) => None,
-            _ => file_size(directory, key, &mut directories),
+            _ => stat(directory, key, &mut directories)
+                .filter(|it| {
+                    it.is_file()
+                        || (it.is_symlink() && (file.is_symlink || ledger.has_symlink(key)))
+                })
+                .map(|it| it.len()),
         };
         let condition = Condition::of_object(file.customer_key, false);
         let destination =
@@ -94,17 +111,17 @@ pub(super) async fn paths<'a>(
     paths
 }
 
-/// Returns the size of a regular file whose path has no symlink. `directory_cache` caches which paths are directories.
-fn file_size<'a>(
+/// Describes an entry that has no symlink above it. `directory_cache` caches which paths are directories.
+fn stat<'a>(
     root: &Path,
     path: &'a str,
     directory_cache: &mut BTreeMap<&'a str, bool>,
-) -> Option<u64> {
+) -> Option<std::fs::Metadata> {
     let stat = |path: &str| root.join(path).symlink_metadata().ok();
     let is_reachable = parents(path).all(|parent| {
         *directory_cache
             .entry(parent)
             .or_insert_with(|| stat(parent).is_some_and(|found| found.is_dir()))
     });
-    is_reachable.then(|| stat(path))?.filter(std::fs::Metadata::is_file).map(|found| found.len())
+    is_reachable.then(|| stat(path))?
 }

@@ -1,10 +1,12 @@
 //! Syncs a remote folder to a local directory.
 //!
-//! Keys are untrusted: only plain relative paths are written. Symlinks and special files below the
-//! directory are never followed, replaced or deleted.
+//! Keys are untrusted: only plain relative paths are written. A symlink below the directory is never
+//! followed, and a special file is never replaced or deleted.
 
 mod edits;
+mod folders;
 mod listing;
+mod symlinks;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,15 +23,18 @@ use cli_plan::one_way::{Difference, PathOutcome, PathState, SyncState, Uncopyabl
 use cli_plan::renames::{Likeness, Renames};
 use cli_transfer::download::fetch::Fetch;
 use cli_transfer::download::partial;
-use cli_transfer::remote::{RemoteFiles, has_children};
+use cli_transfer::preserve::Restoration;
+use cli_transfer::remote::{RemoteFile, RemoteFiles, has_children};
 use cli_transfer::room::Room;
-use cli_transfer::scan::{EntryKind, Scan};
+use cli_transfer::scan::{EntryKind, Role, Scan};
+use cli_transfer::symlink::Signer;
 use cli_transfer::trash::{STATE_DIRECTORY, Trash, is_state_path};
 use cli_transfer::{blocking, preserve};
 use protocol_api::FileAttributes;
 use protocol_base::dag::ByteRange;
 use protocol_base::limits::CHUNK_BYTES;
 use protocol_base::{Fault, Kind};
+use tokio::sync::OnceCell;
 
 use self::edits::EditCheck;
 pub(crate) use self::listing::is_safe_key;
@@ -127,6 +132,7 @@ async fn pull(
 ) -> Result<RemoteFiles, Fault> {
     let SyncContext { directory, folder, options, .. } = sync;
     let report = options.report;
+    let root = folders::create_root(sync, &remote)?;
     let unwritable = listing::remove_unwritable(&mut remote);
     if sync.preserve {
         let files = remote.iter().filter(|(key, _)| !key.ends_with('/'));
@@ -134,18 +140,10 @@ async fn pull(
         if count > 0 {
             report.warn(&format!("objects in {folder} without a recorded mode or time: {count}"));
         }
-        let count = remote.values().filter(|file| file.is_symlink).count();
-        if count > 0 {
-            report.warn(&format!("symlinks in {folder} that become plain files: {count}"));
-        }
-    }
-    if !sync.options.dry_run {
-        fs::create_dir_all(directory)
-            .map_err(|error| io_fault("cannot create", directory, &error))?;
     }
     let mut local = Scan::default();
     if sync.options.delete && directory.exists() {
-        local = sync.scan(false).await?;
+        local = sync.scan(Role::Destination).await?;
         local.unreadable.drain(..).for_each(|fault| report.fail(fault));
         for path in &local.invalid_names {
             report.skip(&path.display(), "its name is not UTF-8");
@@ -153,14 +151,16 @@ async fn pull(
     }
     let bytes = remote.values().map(|file| file.size).sum();
     let progress = &report.start_progress(&folder.to_string(), Some(bytes));
-    let mut state = SyncState::new(listing::paths(directory, &remote, &unwritable, &local).await);
+    let ledger = &Ledger::open(directory, options.index(), options.dry_run);
+    let mut state =
+        SyncState::new(listing::paths(directory, &remote, &unwritable, &local, ledger).await);
     state.overwrite = !matches!(mode, PullMode::Download { replace: false });
     // Without --delete, the directory is listed only to find the old names of renamed files.
     let needs_scan = mode == PullMode::Sync
         && !options.delete
         && !options.dry_run
         && state.paths.iter().any(is_new_and_large);
-    let scanned = if needs_scan { sync.scan(false).await.ok() } else { None };
+    let scanned = if needs_scan { sync.scan(Role::Destination).await.ok() } else { None };
     let files = scanned.as_ref().unwrap_or(&local).files();
     let puller = Puller {
         sync,
@@ -170,50 +170,38 @@ async fn pull(
         progress,
         removed: RefCell::default(),
         room: Room::new(directory),
-        ledger: &Ledger::open(directory, options.index(), options.dry_run),
+        ledger,
+        signer: OnceCell::new(),
+        is_archive: lineage.required_identity.is_some(),
         renames: Renames::by_size(files.filter(|(path, _)| !remote.contains_key(*path))),
     };
+    puller.open_folders();
     Execution { transport: &puller, options, lineage }.run(&mut state).await?;
-    for marker in remote.keys().filter(|key| key.ends_with('/') && !puller.is_state(key)) {
-        if let Err(fault) = puller.create_parents(marker, &directory.join(marker)) {
-            report.fail(fault);
-        }
-    }
     report_case_collisions(sync, &remote);
-    Box::pin(note_unrestored_times(sync, &state.paths)).await;
+    note_unrestored_times(sync, &remote, &state.paths);
     let is_refused =
         |path: &PathState<'_>| path.is_extraneous() && path.outcome == Some(PathOutcome::Failed);
     if !report.is_stopped() && !state.paths.iter().any(is_refused) {
         puller.tidy(local.entries.iter());
     }
+    puller.finish_folders(root);
     Ok(remote)
 }
 
 /// Says that new files lack their stored times. A scheduled sync says so only on its first run.
-async fn note_unrestored_times(sync: SyncContext<'_>, paths: &[PathState<'_>]) {
-    /// The listing has no times, so each sample costs a request.
-    const SAMPLES_MAX: usize = 3;
-    let SyncContext { endpoints, folder, options, .. } = sync;
+fn note_unrestored_times(sync: SyncContext<'_>, remote: &RemoteFiles, paths: &[PathState<'_>]) {
+    let options = sync.options;
     let is_new = |path: &PathState<'_>| path.destination.file().is_none();
     let is_wanted = options.pass.is_none() && (output::is_terminal() || paths.iter().all(is_new));
-    let is_other_cluster = split_cluster(&folder.location().bucket).is_some();
-    if !is_wanted
-        || is_other_cluster
-        || sync.preserve
-        || options.dry_run
-        || options.report.is_stopped()
+    let mut restored =
+        paths.iter().filter(|it| is_new(it) && it.outcome == Some(PathOutcome::Done));
+    if is_wanted
+        && !sync.preserve
+        && !options.dry_run
+        && !options.report.is_stopped()
+        && restored.any(|it| remote[it.path].attributes.mtime().is_some())
     {
-        return;
-    }
-    let restored = paths.iter().filter(|it| is_new(it) && it.outcome == Some(PathOutcome::Done));
-    for path in restored.take(SAMPLES_MAX) {
-        let stored = preserve::of_object(endpoints, &folder.listed_name(path.path), None).await;
-        if stored.is_ok_and(|stored| stored.mtime().is_some()) {
-            options
-                .report
-                .warn_once("the new files are dated today; --preserve restores their dates");
-            return;
-        }
+        options.report.warn_once("the new files are dated today; --preserve restores their dates");
     }
 }
 
@@ -253,6 +241,9 @@ struct Puller<'a> {
     room: Room,
     ledger: &'a Ledger<'a>,
     renames: Renames<'a>,
+    signer: OnceCell<Signer>,
+    /// Whether this is a copy of every bucket, which holds the symlinks of all users.
+    is_archive: bool,
 }
 
 impl Transport for Puller<'_> {
@@ -261,11 +252,23 @@ impl Transport for Puller<'_> {
             if !self.sync.preserve {
                 return Ok(false);
             }
-            let wanted = self.remote[path].attributes;
+            let RemoteFile { attributes, is_symlink, .. } = self.remote[path];
+            let wanted = attributes.with_mode(attributes.mode().filter(|_| !is_symlink));
             Ok(self.existing(path)?.is_some_and(|file| !wanted.matches(preserve::of_file(&file))))
         };
-        compare::files(self.sync, self.remote, self.ledger, paths, self.progress, has_other_labels)
-            .await
+        let is_symlink = |path: &str| {
+            self.remote[path].is_symlink || self.sync.directory.join(path).is_symlink()
+        };
+        compare::files(
+            self.sync,
+            self.remote,
+            self.ledger,
+            paths,
+            self.progress,
+            is_symlink,
+            has_other_labels,
+        )
+        .await
     }
 
     async fn copy(&self, path: &PathState<'_>) -> Result<PathOutcome, Fault> {
@@ -274,13 +277,15 @@ impl Transport for Puller<'_> {
         if self.is_state(relative) {
             return Ok(PathOutcome::Done);
         }
-        let attributes = self.remote[relative].attributes;
-        // The obstacle may be outside the scope of a partial pass.
-        self.make_way(relative).inspect_err(|_| options.request_rescan())?;
         // A file that has appeared since the listing was not checked by the planner.
         let replace = path.destination.file().is_some();
+        // The obstacle may be outside the scope of a partial pass.
+        self.make_way(relative, replace).inspect_err(|_| options.request_rescan())?;
         if !options.dry_run {
-            let download = async |_| self.download(relative, replace, attributes).await;
+            let download = async |_| match self.remote[relative].is_symlink {
+                true => Box::pin(self.download_symlink(relative, replace)).await,
+                false => self.download(relative, replace).await,
+            };
             self.sync.retrying(download).await.map_err(|fault| {
                 Fault::new(fault.kind, format!("{folder}{relative}: {}", fault.detail))
             })?;
@@ -295,8 +300,12 @@ impl Transport for Puller<'_> {
         let attributes = self.remote[path.path].attributes;
         let target = self.sync.directory.join(path.path);
         if !self.sync.options.dry_run {
-            platform::open_for_attributes(&target)
-                .and_then(|file| preserve::apply(attributes, &file))
+            let applied = match self.remote[path.path].is_symlink {
+                true => symlinks::set_time(&target, attributes),
+                false => platform::open_for_attributes(&target)
+                    .and_then(|file| preserve::apply(attributes, &file)),
+            };
+            applied
                 .map_err(|error| io_fault("cannot set the mode and time of", &target, &error))?;
         }
         self.sync.options.report.transferred("update", path.path, 0);
@@ -309,14 +318,19 @@ impl Transport for Puller<'_> {
         if self.is_state(relative) {
             return Ok(());
         }
-        // A file that no sync has seen is what --delete asks to remove.
-        if self.ledger.get(relative).is_some() {
-            self.keep_edits(relative).await?;
+        let (check, report) = (self.edit_check(relative), self.sync.options.report);
+        let is_unrecorded = check.record.is_none();
+        match blocking(move || check.discard()).await {
+            Err(fault) if fault.kind == Kind::NotFound => return Ok(()),
+            warning => warning?.iter().for_each(|warning| report.warn(warning)),
         }
-        if self.remove(relative, |path| fs::remove_file(path))? {
-            self.ledger.deleted(relative);
-            self.sync.options.report.deleted(relative);
+        if self.sync.options.dry_run {
+            self.removed.borrow_mut().insert(relative.to_owned());
+        } else if is_unrecorded {
+            report.warn_once("some deleted files were never synced; they stay in the directory's .shoal/trash for 30 days");
         }
+        self.ledger.deleted(relative);
+        report.deleted(relative);
         Ok(())
     }
 
@@ -361,13 +375,15 @@ impl Puller<'_> {
     }
 
     /// Creates a file's directory, and removes an emptied directory that has the file's name.
-    fn make_way(&self, relative: &str) -> Result<(), Fault> {
+    fn make_way(&self, relative: &str, replace: bool) -> Result<(), Fault> {
         let path = self.sync.directory.join(relative);
         if let Some(own @ (_, EntryKind::Directory)) = self.local.entries.get_key_value(relative) {
             self.tidy([own].into_iter().chain(self.below(relative)));
         }
         if self.create_parents(relative, &path)?
-            && let Some(existing) = self.existing(relative)?.filter(|found| !found.is_file())
+            && let Some(existing) = self
+                .existing(relative)?
+                .filter(|found| !(found.is_file() || (replace && found.is_symlink())))
         {
             return Err(obstructed(&path, &path, &existing));
         }
@@ -428,12 +444,13 @@ impl Puller<'_> {
         }
     }
 
-    async fn download(
-        &self,
-        relative: &str,
-        replace: bool,
-        attributes: FileAttributes,
-    ) -> Result<(), Fault> {
+    fn restoration(&self, key: &str) -> Restoration {
+        let stored = self.remote.get(key).map(|file| file.attributes).unwrap_or_default();
+        Restoration { stored, is_exact: self.sync.preserve }
+    }
+
+    async fn download(&self, relative: &str, replace: bool) -> Result<(), Fault> {
+        let attributes = self.restoration(relative);
         let SyncContext { endpoints, directory, folder, .. } = self.sync;
         let remote = &self.remote[relative];
         let name = folder.listed_name(relative);
@@ -459,7 +476,7 @@ impl Puller<'_> {
             let mut warning = None;
             let keep_edit =
                 || check.map_or(Ok(None), |check| check.run()).map(|text| warning = text);
-            let committed = edits::commit(part, replace, attributes, keep_edit);
+            let committed = edits::commit(part, replace, attributes.exact(), keep_edit);
             Ok((warning, committed))
         };
         let (warning, committed) = blocking(finish).await?;
@@ -480,8 +497,11 @@ impl Puller<'_> {
                 Some(existing) => return Err(obstructed(target, &path, &existing)),
                 None if self.sync.options.dry_run => return Ok(false),
                 None => {
-                    fs::create_dir(&path)
-                        .map_err(|error| io_fault("cannot create", &path, &error))?;
+                    platform::create_directory(
+                        &path,
+                        folders::creation_mode(self.remote, &format!("{parent}/")),
+                    )
+                    .map_err(|error| io_fault("cannot create", &path, &error))?;
                     partial::sync_parent(&path)?;
                 }
             }

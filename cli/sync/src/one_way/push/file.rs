@@ -7,6 +7,7 @@ use cli_client::metadata::read_object;
 use cli_plan::one_way::PathOutcome;
 use cli_transfer::remote::RemoteFile;
 use cli_transfer::scan::VANISHED;
+use cli_transfer::symlink::Signer;
 use cli_transfer::upload::lease::Lease;
 use cli_transfer::upload::options::Labels;
 use cli_transfer::upload::source::Source;
@@ -31,6 +32,8 @@ pub(super) struct FileUpload<'a> {
     /// The object whose blocks the upload reuses.
     pub(super) similar: Option<(Name, &'a RemoteFile)>,
     pub(super) ledger: &'a Ledger<'a>,
+    /// Set if the file is a symlink.
+    pub(super) signer: Option<&'a Signer>,
     /// Set if a watch knew of a writer when the pass began.
     pub(super) open: Option<OpenFile>,
 }
@@ -51,7 +54,7 @@ impl FileUpload<'_> {
             }
         }
         // The failed attempt may have been committed. The listed version may be equal but lost.
-        if let Some(current) = current.as_ref().filter(|_| is_retry)
+        if let Some(current) = current.as_ref().filter(|_| is_retry && self.signer.is_none())
             && self
                 .listed_object
                 .is_none_or(|listed_object| listed_object.version != current.version)
@@ -61,8 +64,8 @@ impl FileUpload<'_> {
             options.report.transferred("upload", self.relative, current.size);
             return Ok(PathOutcome::Done);
         }
-        labels.preserve = self.sync.preserve;
-        let seen = options.pass.and_then(|_| Stamp::at(&self.path));
+        let seen =
+            options.pass.filter(|_| self.signer.is_none()).and_then(|_| Stamp::at(&self.path));
         let upload = async |source: &Source| {
             if !options.dry_run {
                 let stamp = source.metadata().map(Stamp::of);
@@ -73,7 +76,7 @@ impl FileUpload<'_> {
             options.report.transferred("upload", self.relative, source.bytes().unwrap_or_default());
             Ok(PathOutcome::Done)
         };
-        let uploaded = with_live_file(&self.path, &upload).await;
+        let uploaded = with_live_file(|| Source::entry(&self.path, self.signer), &upload).await;
         // A file that never stops growing would otherwise never reach a watch's destination.
         if uploaded.as_ref().is_err_and(|fault| fault.kind == Kind::Conflict)
             && seen.is_some_and(|seen| !seen.is_current(&self.path))
@@ -192,7 +195,7 @@ impl FileUpload<'_> {
             Err(fault) if fault.kind == Kind::Denied && self.open.is_none() => Some(&*old.version),
             Err(fault) => return Err(fault),
         };
-        let commit = lease.name(root, source, &self.name, labels)?.conditions(&replacing(replaced));
+        let commit = lease.name(root, source, &self.name, labels).conditions(&replacing(replaced));
         RemoteFile::of(&self.name, &commit.send(self.sync.endpoints).await?)
     }
 }

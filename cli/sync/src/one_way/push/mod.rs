@@ -4,8 +4,10 @@
 //! reported instead of overwritten.
 
 mod file;
+mod folders;
 mod shares;
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use cli_base::target::{Name, parents};
@@ -14,9 +16,11 @@ use cli_plan::one_way::{
     Condition, Difference, Listed, PathOutcome, PathState, SyncState, Uncopyable,
 };
 use cli_plan::renames::{Likeness, Renames};
+use cli_plan::two_way::ignore::is_ignore_file;
 use cli_transfer::preserve;
-use cli_transfer::remote::{RemoteFile, RemoteFiles};
-use cli_transfer::scan::{EntryKind, Scan, VANISHED};
+use cli_transfer::remote::{RemoteFile, RemoteFiles, has_files_below};
+use cli_transfer::scan::{EntryKind, Role, Scan, VANISHED};
+use cli_transfer::symlink::Signer;
 use cli_transfer::trash::is_state_path;
 use cli_transfer::upload::options::Storage;
 use cli_transfer::upload::store::Uploader;
@@ -41,10 +45,15 @@ pub(crate) async fn run(sync: SyncContext<'_>, follow_symlinks: bool) -> Result<
     let filter = &sync.options.filter.excluding_state(sync.directory);
     let sync = SyncContext { options: SyncOptions { filter, ..sync.options }, ..sync };
     let SyncContext { endpoints, directory, folder, options, .. } = sync;
-    let scan = async { Ok((SourceCheck::start(sync).await?, sync.scan(follow_symlinks).await?)) };
+    let scan = async {
+        Ok((SourceCheck::start(sync).await?, sync.scan(Role::Source { follow_symlinks }).await?))
+    };
     let Listings { source: (check, local), destination: remote, lost } =
         Box::pin(destination::list(sync.side(), options, sync.list_remote(), scan)).await?;
-    local.report_omissions(directory, false, options.report);
+    local.report_omissions(directory, options.report);
+    if options.scope().is_some_and(|scope| scope.paths.iter().any(|path| is_ignore_file(path))) {
+        options.request_rescan();
+    }
     if !options.dry_run {
         Box::pin(shares::end_for_reused_names(sync, &local, &remote)).await?;
     }
@@ -67,6 +76,8 @@ pub(crate) async fn run(sync: SyncContext<'_>, follow_symlinks: bool) -> Result<
         lost: &lost,
         open_files,
         ledger: Ledger::open(directory, options.index(), options.dry_run),
+        signer: local.signer(endpoints).await?,
+        looks_missing: Cell::new(false),
         renames: Renames::by_size(old_names.map(|(key, object)| (key.as_str(), object.size))),
     };
 
@@ -81,7 +92,13 @@ pub(crate) async fn run(sync: SyncContext<'_>, follow_symlinks: bool) -> Result<
     }
     let destination = Place::Remote { side: sync.side(), cluster: None };
     let lineage = &Lineage::new(Place::Local(directory), destination, options);
+    // An interrupted run must not leave the files of a private folder without its mode.
+    Box::pin(folders::create(sync, uploader, &local, &remote)).await;
     Execution { transport: &pusher, options, lineage }.run(&mut state).await?;
+    // A bare mount point has another mode than the disk that belongs there.
+    if !pusher.looks_missing.get() {
+        Box::pin(folders::update(sync, &local, &remote)).await;
+    }
     if let Some(pass) = options.pass {
         // An interim version that equals the closed file is its final version.
         for path in state.paths.iter().filter(|path| !path.is_unstored()) {
@@ -103,6 +120,9 @@ struct Pusher<'a> {
     open_files: BTreeMap<String, OpenFile>,
     ledger: Ledger<'a>,
     renames: Renames<'a>,
+    signer: Option<Signer>,
+    /// Whether a source directory looks unmounted or could not be listed.
+    looks_missing: Cell<bool>,
 }
 
 impl<'a> Pusher<'a> {
@@ -110,7 +130,7 @@ impl<'a> Pusher<'a> {
         let mut paths = Vec::with_capacity(self.remote.len());
         let mut objects = self.remote.iter().peekable();
         let without_file = |(key, object): (&'a String, &'a RemoteFile)| {
-            let source = if is_absent(self.local, key) { Listed::Absent } else { Listed::Ignored };
+            let source = if self.is_absent(key) { Listed::Absent } else { Listed::Ignored };
             let why = uncopyable(key, object);
             let condition = why.map_or(Condition::Readable, Condition::Uncopyable);
             PathState::new(key, source, Listed::object(object.size, &object.cid, condition))
@@ -125,6 +145,7 @@ impl<'a> Pusher<'a> {
                 Listed::object(object.size, &object.cid, condition)
             });
             let condition = match self.open_files.get(path) {
+                _ if self.hides_folder(path) => Condition::Uncopyable(Uncopyable::FolderName),
                 Some(OpenFile::Waiting) => Condition::Unfinished,
                 Some(OpenFile::Due | OpenFile::Overdue) | None => Condition::Readable,
             };
@@ -145,11 +166,42 @@ impl<'a> Pusher<'a> {
         Some((self.sync.folder.listed_name(key), self.remote.get(key)?))
     }
 
-    /// Returns the mode and time of a file, if they are to be preserved and its object has others.
+    /// Returns the attributes of a file, if its object lacks them.
     fn changed_attributes(&self, path: &str) -> Option<FileAttributes> {
-        let metadata = self.sync.preserve.then(|| self.sync.directory.join(path).metadata())?;
-        let local = preserve::of_file(&metadata.ok()?);
-        (self.remote[path].attributes != local).then_some(local)
+        let file = self.sync.directory.join(path);
+        let metadata =
+            if self.local.is_symlink(path) { file.symlink_metadata() } else { file.metadata() };
+        preserve::changed(self.remote[path].attributes, &metadata.ok()?, self.sync.preserve)
+    }
+
+    /// Whether a symlink has the name of a stored folder. People move a directory to another disk
+    /// and leave a link, so its files are not known to be deleted.
+    fn hides_folder(&self, path: &str) -> bool {
+        let SyncOptions { delete, trust_source, .. } = self.sync.options;
+        self.local.is_symlink(path)
+            && has_files_below(self.remote, path)
+            && !(delete && trust_source)
+    }
+
+    /// Whether the local directory definitely has no file for this key. Returns false if the scan
+    /// skipped the key's path or one of its parents, or would skip it.
+    fn is_absent(&self, key: &str) -> bool {
+        let kind = |path: &str| self.local.entries.get(path).copied();
+        let is_opaque = |path: &str| {
+            let is_listed = matches!(
+                kind(path),
+                None | Some(
+                    EntryKind::Directory | EntryKind::File { .. } | EntryKind::Symlink { .. }
+                )
+            );
+            !is_listed || self.hides_folder(path)
+        };
+        let is_folder_marker =
+            key.is_empty() || key.strip_suffix('/').and_then(kind) == Some(EntryKind::Directory);
+        matches!(kind(key), None | Some(EntryKind::Directory))
+            && !is_folder_marker
+            && !parents(key).any(is_opaque)
+            && !self.local.ignores_key(key)
     }
 }
 
@@ -162,6 +214,7 @@ impl Transport for Pusher<'_> {
             &self.ledger,
             paths,
             self.uploader.progress,
+            |path| self.local.is_symlink(path),
             has_other_labels,
         )
         .await
@@ -177,6 +230,7 @@ impl Transport for Pusher<'_> {
             listed_object: self.remote.get(path.path),
             similar: self.similar(path),
             ledger: &self.ledger,
+            signer: self.signer.as_ref().filter(|_| self.local.is_symlink(path.path)),
             open: self.open_files.get(path.path).copied(),
         };
         self.sync.retrying(async |is_retry| upload.run(is_retry).await).await
@@ -185,7 +239,7 @@ impl Transport for Pusher<'_> {
     async fn relabel(&self, path: &PathState<'_>) -> Result<(), Fault> {
         let SyncContext { endpoints, directory, folder, options, .. } = self.sync;
         let file = directory.join(path.path);
-        let Ok(metadata) = file.metadata() else {
+        let Some(attributes) = self.changed_attributes(path.path) else {
             options.report.skip(&file.display(), VANISHED);
             return Ok(());
         };
@@ -194,10 +248,13 @@ impl Transport for Pusher<'_> {
             let object = &self.remote[path.path];
             // The file may have changed since it was compared, and a newer modification time must
             // not be recorded for older content.
-            if !is_identical(endpoints, &file, &name, object).await? {
+            let is_same = match self.local.is_symlink(path.path) {
+                true => compare::is_same_symlink(&file, object),
+                false => is_identical(endpoints, &file, &name, object).await?,
+            };
+            if !is_same {
                 return Box::pin(self.copy(path)).await.map(drop);
             }
-            let attributes = preserve::of_file(&metadata);
             let update =
                 async |_| preserve::update_object(endpoints, &name, object.cid, attributes).await;
             self.sync.retrying(update).await?;
@@ -216,9 +273,15 @@ impl Transport for Pusher<'_> {
         Ok(())
     }
 
-    fn report_uncopyable(&self, path: &str, _: Uncopyable) {
-        let fault = customer_key_fault("sync", &self.sync.folder.listed_name(path));
-        self.sync.options.report.fail(fault);
+    fn report_uncopyable(&self, path: &str, why: Uncopyable) {
+        let (name, report) = (self.sync.folder.listed_name(path), self.sync.options.report);
+        if why == Uncopyable::CustomerKey {
+            return report.fail(customer_key_fault("sync", &name));
+        }
+        let reason = format!(
+            "it is a symlink, but {name} is a folder; add --follow-symlinks to copy its target, or --delete --trust-source to replace the folder"
+        );
+        report.omit(self.sync.directory.join(path).display().to_string(), &reason);
     }
 
     async fn missing<'a>(&self, state: &SyncState<'a>) -> Result<BTreeSet<&'a str>, Fault> {
@@ -228,9 +291,13 @@ impl Transport for Pusher<'_> {
                 let warning = format!("nothing was deleted: {path} could not be listed completely");
                 self.sync.options.report.warn(&warning);
             }
+            self.looks_missing.set(true);
             return Ok(state.extraneous().collect());
         }
-        self.check.finish(self.sync, self.local, state.extraneous().collect()).await
+        let missing =
+            self.check.finish(self.sync, self.local, state.extraneous().collect()).await?;
+        self.looks_missing.update(|before| before || !missing.is_empty());
+        Ok(missing)
     }
 }
 
@@ -243,18 +310,4 @@ fn uncopyable(key: &str, object: &RemoteFile) -> Option<Uncopyable> {
     } else {
         (!is_safe_key(key, object.size)).then_some(Uncopyable::UnsafeKey)
     }
-}
-
-/// Whether the local directory definitely has no file for this key. Returns false if the scan
-/// skipped the key's path or one of its parents.
-fn is_absent(local: &Scan, key: &str) -> bool {
-    let kind = |path: &str| local.entries.get(path).copied();
-    let is_opaque = |path: &str| {
-        !matches!(kind(path), None | Some(EntryKind::Directory | EntryKind::File { .. }))
-    };
-    let is_folder_marker =
-        key.is_empty() || key.strip_suffix('/').and_then(kind) == Some(EntryKind::Directory);
-    matches!(kind(key), None | Some(EntryKind::Directory))
-        && !is_folder_marker
-        && !parents(key).any(is_opaque)
 }

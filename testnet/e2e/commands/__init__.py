@@ -1,0 +1,1 @@
+"""Tests of what the file commands mean: their paths, and what a backup restores."""
