@@ -1,10 +1,11 @@
 //! `shoal`, the command-line client. It calls a peer's HTTP API and verifies the content it receives.
 //!
-//! This crate is the command layer. `args` defines the command line, `commands` runs it on the crates
-//! below, and `render` has the layouts that several commands share.
+//! This crate is the command layer. `args` defines the command line, `paths` resolves remote paths,
+//! `commands` runs each command on the crates below, and `render` has the layouts that several commands share.
 
 mod args;
 mod commands;
+mod paths;
 mod render;
 
 use std::process::ExitCode;
@@ -35,8 +36,13 @@ const HASHED_BYTES_VARIABLE: &str = "SHOAL_TEST_HASHED_BYTES";
 
 fn main() -> ExitCode {
     let argv: Vec<_> = std::env::args_os().collect();
-    let mut parsed = match parse::parse(&argv) {
+    let is_completion = std::env::var_os(commands::completions::VARIABLE).is_some();
+    output::set_json_errors(
+        argv.iter().take_while(|word| *word != "--").any(|word| word == "--json"),
+    );
+    let parsed = match parse::parse(&argv) {
         Ok(cli) => Ok(cli),
+        Err(_) if is_completion => Err(Fault::new(Kind::Invalid, "the line is unfinished")),
         // Help and version are printed as they are.
         Err(error) if error.exit_code() == 0 || error.kind() == SHOWS_HELP => error.exit(),
         Err(error) => Err(Fault::new(Kind::Invalid, parse::usage_message(&error, &argv))),
@@ -63,9 +69,10 @@ fn main() -> ExitCode {
         }
     };
     let command = async {
-        match &mut parsed {
+        match &parsed {
+            _ if is_completion => Box::pin(commands::completions::paths()).await,
             Ok(cli) => commands::run(cli).await,
-            Err(usage) => Err(Box::pin(commands::home_advice::explain(usage.clone().into())).await),
+            Err(usage) => Err(usage.clone().into()),
         }
     };
     let result = runtime.block_on(async {

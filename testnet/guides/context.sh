@@ -80,7 +80,7 @@ create_clusters() {
     sed -n '/^```xml/,/^```/ { /```/!p }' "$repository/docs/using/applications.md" >cors.xml
     PASSWORD='a long walk by the sea'
     on 4 shoald setup --cluster offsite --tls-name offsite.example.net --blocks-dir /mnt/one --blocks-dir /mnt/two &&
-        on 4 shoal upload report.pdf --to archive/
+        on 4 shoal upload report.pdf --to shoal://archive/
 }
 
 # Runs before each command. It may fill in `command`, also with the answers to setup's questions,
@@ -144,7 +144,7 @@ prepare() {
         sharing:*-T*) URL=$(shoal share create home-admin/Inbox/ --upload) ;;
         trash:*'ls --deleted'*)
             for key in Reports/{may,june}.pdf budget.ods budget.ods; do date +%N | shoal upload - --to "home-admin/$key"; done
-            shoal rm home-admin/Reports/may.pdf && shoal upload report.pdf --to docs/
+            shoal rm home-admin/Reports/may.pdf && shoal upload report.pdf --to shoal://docs/
             ;;
         trash:*yesterday*)
             fill 'yesterday 18:00' "$(date -u +%FT%T.%3NZ)" && shoal upload report.pdf --to home-admin/Reports/june.pdf
@@ -160,7 +160,7 @@ prepare() {
         installation:*recover) stop 5 ;;
         networks:*setup*) machine=7 && command+=' --cluster office && stop 7' ;;
        
-        operations:*'user quota'*) shoal upload report.pdf --to archive/ && shoal user create ben ;;
+        operations:*'user quota'*) shoal upload report.pdf --to shoal://archive/ && shoal user create ben ;;
         recovery:*FILE*) fill FILE report.pdf && fill BUCKET/KEY home-admin/report.pdf ;;
         leaving:*mountpoint*) mount -t tmpfs tmpfs /mnt/usb ;;
         leaving:*uninstall) machine=12 ;;

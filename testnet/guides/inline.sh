@@ -10,7 +10,7 @@ create_inline_context() {
         on 2 shoald setup --join "$(on 1 shoal cluster invite)" &&
         on 3 shoald setup --join "$(on 1 shoal cluster invite)" &&
         log_in 1 default && shoal user create ann --restricted && shoal user create laptop --restricted &&
-        shoal upload report.pdf --to docs/ && shoal grant docs --user laptop --write &&
+        shoal upload report.pdf --to shoal://docs/ && shoal grant docs --user laptop --write &&
         publish_notes && on 4 shoal publish --folder photos/2024 --audience friends &&
         shoal cluster config --audience friends &&
         shoal friend add "$(on 4 shoal friend invite --as ben)" --as ann &&
@@ -28,7 +28,7 @@ stopped_peer() { # DISKS
     for disk in $(seq "$1"); do mkdir "/mnt/$machine-$disk" && disks+=(--blocks-dir "/mnt/$machine-$disk"); done
     mkdir "/mnt/$machine-new"
     shoald setup --cluster "spare$machine" "${disks[@]}" &&
-        head -c 3M /dev/urandom | sudo shoal upload - --to docs/large && stop "$machine"
+        head -c 3M /dev/urandom | sudo shoal upload - --to shoal://docs/large && stop "$machine"
 }
 
 drain_disk() { # DIR
@@ -48,7 +48,7 @@ publish_notes() {
 
 follow() {
     local number
-    grep -q copies/ann <<<"$(shoal follow ls)" || shoal follow add ann:photos/2024 --to copies/ann --max-size 1GB
+    grep -q copies/ann <<<"$(shoal follow ls)" || shoal follow add ann:photos/2024 --to shoal://copies/ann --max-size 1GB
     for number in {1..12}; do eventually shoal stat "copies/ann/$number" || return; done
 }
 
@@ -57,14 +57,14 @@ first_id() { "$@" --json | grep -oP '"id": "?\K[^",]+' | sed -n 1p; }
 prepare_inline() {
     local link
     machine=1
-    shoal upload album/oslo.jpg --to photos/ || return
+    shoal upload album/oslo.jpg --to shoal://photos/ || return
     case ${1#inline: } in
         'shoal '@(user|key|bucket|share|folder)) add ls ;;
         'shoal scrub') add status ;;
         'shoal top') command="prints home ${command@Q}" ;;
         'shoal follow') add ls ;;
         'shoal cat --text')
-            shoal bucket set docs --index-contents true && shoal upload holiday.txt --to docs/
+            shoal bucket set docs --index-contents true && shoal upload holiday.txt --to shoal://docs/
             add docs/holiday.txt && command="eventually $command"
             ;;
         'shoal user quota') add ann ;;
@@ -78,7 +78,7 @@ prepare_inline() {
             mkdir many && seq -f many/%g 200 | xargs touch && shoal sync --two-way many shoal://docs/many && rm many/* &&
                 ! shoal sync --two-way many shoal://docs/many && add many
             ;;
-        'shoal follow add') add ann:photos/2024 --to copies/first --max-size 1GB '&& shoal follow rm copies/first' ;;
+        'shoal follow add') add ann:photos/2024 --to shoal://copies/first --max-size 1GB '&& shoal follow rm copies/first' ;;
         'shoal alert test') says 8080 shoal alert ls || shoal alert add http://127.0.0.1:8080/test ;;
         *'-r home-admin') shoal home --create && date | shoal upload - --to home-admin/a && shoal upload scan.pdf --to home-admin/a ;;
         'shoal '@(user\ invite|user\ disable)) add ann '&& shoal user enable ann' ;;
@@ -101,13 +101,13 @@ prepare_inline() {
         'shoal '@(ls|download|mv|rm)' home-admin/Photos/'*) shoal upload album/oslo.jpg --to home-admin/Photos/ ;;
         'shoal download') add photos/oslo.jpg -o copy.jpg ;;
         'shoal restore'?( -r)) shoal rm photos/oslo.jpg && add photos/oslo.jpg ;;
-        'shoal upload'*) add scan.pdf --to docs/ ;;
+        'shoal upload'*) add scan.pdf --to shoal://docs/ ;;
         'shoal trash empty') shoal upload scan.pdf --to home-admin/old && shoal rm home-admin/old && add --yes ;;
         'shoal backup') add album --to home-admin/Backups/ ;;
         'shoal share BUCKET/KEY') fill BUCKET/KEY photos/oslo.jpg ;;
         'shoal sync --preserve ~/Photos '*) mkdir -p ~/Photos && cp scan.pdf ~/Photos/ ;;
         'shoal sync'*) add album shoal://album ;;
-        *'publish CID') fill CID "$(shoal upload scan.pdf --json | grep -m 1 -oP '"cid": "\K[^"]+')" ;;
+        *'publish CID') fill CID "$(shoal upload --pin scan.pdf --json | grep -m 1 -oP '"cid": "\K[^"]+')" ;;
         *'share hide ID')
             fill ID "$(first_id shoal share create photos/oslo.jpg --user ann)"
             add --token "$(shoal key create --user ann)"
@@ -116,11 +116,11 @@ prepare_inline() {
         *'friend invite --address') add ann.example.net ;;
         *'friend add') add "$(on 4 shoal friend invite)" --as ann ;;
         *'follow approve'*)
-            link=adopted/$SECONDS && shoal upload public/1 --to "$link/" &&
+            link=adopted/$SECONDS && shoal upload public/1 --to "shoal://$link/" &&
                 shoal follow add ann:photos/2024 --to "$link" --max-size 1GB --adopt --publish
             command="eventually shoal follow approve $link && shoal follow rm $link"
             ;;
-        *'unpublish --folder'*) shoal upload scan.pdf --to docs/back/ && shoal publish --folder docs/back && add docs/back ;;
+        *'unpublish --folder'*) shoal upload scan.pdf --to shoal://docs/back/ && shoal publish --folder docs/back && add docs/back ;;
         *NAME:) fill NAME ann ;;
         *'follow confirm'*) follow && publish_notes && command="eventually $command copies/ann" ;;
         *'follow rm') follow && add copies/ann ;;

@@ -12,6 +12,7 @@ use std::time::Duration;
 use protocol_api::doctor::text::is_terminal_control;
 use protocol_base::Fault;
 use serde::Serialize;
+use serde_json::json;
 
 use crate::failure::{Failure, stdout_failure};
 pub use crate::progress::Progress;
@@ -23,6 +24,7 @@ const COLUMNS_DEFAULT: usize = 80;
 const PROSE_COLUMNS_MAX: usize = 100;
 
 static SHOWS_IDS: AtomicBool = AtomicBool::new(false);
+static HAS_JSON_ERRORS: AtomicBool = AtomicBool::new(false);
 
 /// Streams a JSON array, alone or inside an object, without holding its rows in memory.
 #[derive(Debug)]
@@ -181,7 +183,12 @@ pub fn narrowing_table(
 
 /// Prints an error on standard error, as [`warning`] does.
 pub fn fault(fault: &Fault) {
-    warning(&fault.detail);
+    diagnostic(&fault.detail, || json!({ "error": fault.detail, "kind": fault.kind.name() }));
+}
+
+/// Makes each error and warning of this process one line of JSON.
+pub fn set_json_errors(is_json: bool) {
+    HAS_JSON_ERRORS.store(is_json, Ordering::Relaxed);
 }
 
 /// Prints a prompt on standard error, without a line break.
@@ -238,8 +245,14 @@ pub fn duration_text(millis: u64) -> String {
 
 /// Prints a warning on standard error. It is one line, except where a terminal is too narrow.
 pub fn warning(text: &str) {
+    diagnostic(text, || json!({ "warning": text }));
+}
+
+fn diagnostic(text: &str, as_json: impl FnOnce() -> serde_json::Value) {
     let mut line = format!("shoal: {}", plain(text));
-    if io::stderr().is_terminal() && !layout::is_command(text) {
+    if HAS_JSON_ERRORS.load(Ordering::Relaxed) {
+        line = json_text(&as_json());
+    } else if io::stderr().is_terminal() && !layout::is_command(text) {
         line = layout::wrap(&line, columns().saturating_sub(2)).join("\n  ");
     }
     line.push('\n');

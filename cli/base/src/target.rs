@@ -1,5 +1,4 @@
-//! Parses the remote targets of commands (`BUCKET/KEY`, `BUCKET/PREFIX` and CIDs), and encodes them
-//! as URL paths.
+//! Remote paths as the user types them, the objects and folders that they resolve to, and their URL paths.
 //!
 //! A key is percent-encoded. Its slashes are kept unless it has a `.` or `..` segment.
 
@@ -8,12 +7,11 @@ use std::str::FromStr;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use protocol_api::Source;
-use protocol_base::Cid;
 
 /// The characters to encode in a path segment: all but RFC 3986's unreserved ones.
 const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
-/// Marks the remote side of a sync. Optional in other commands.
+/// Marks the remote side of a sync. In every command, it says that a lower-case name is a bucket.
 pub const SCHEME: &str = "shoal://";
 
 /// An object name, `BUCKET/KEY`.
@@ -26,20 +24,14 @@ pub struct Name {
 impl Name {
     /// Validates a name that will be used in a URL path. The error is a usage message.
     pub fn new(bucket: &str, key: &str) -> Result<Self, String> {
-        let name = Self::new_for_body(bucket, key)?;
+        check_bucket(bucket)?;
+        if key.is_empty() {
+            return Err(format!("{bucket} is a bucket; name a file in it"));
+        }
         if is_dot_segment(key) {
             return Err(format!(
                 "no URL can name the key {key:?}; choose another key, or rename an existing object with `shoal mv`"
             ));
-        }
-        Ok(name)
-    }
-
-    /// Like [`Self::new`], but allows the keys `.` and `..`, which [`Self::path`] cannot express.
-    fn new_for_body(bucket: &str, key: &str) -> Result<Self, String> {
-        check_bucket(bucket)?;
-        if key.is_empty() {
-            return Err(format!("expected a key after the slash, such as {bucket}/photo.jpg"));
         }
         Ok(Self { bucket: bucket.to_owned(), key: key.to_owned() })
     }
@@ -47,12 +39,6 @@ impl Name {
     /// Returns the object's API path under a collection such as `objects`.
     pub fn path(&self, collection: &str) -> String {
         format!("{collection}/{}/{}", segment(&self.bucket), segments(&self.key))
-    }
-
-    /// Parses a name that is sent only in a request body, where any key is allowed.
-    pub fn parse_for_body(text: &str) -> Result<Self, String> {
-        let (bucket, key) = split(text)?;
-        Self::new_for_body(bucket, key)
     }
 
     /// Returns the key's last segment, if that is a valid file name.
@@ -77,47 +63,51 @@ impl fmt::Display for Name {
     }
 }
 
-impl FromStr for Name {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let (bucket, key) = split(text)?;
-        Self::new(bucket, key)
-    }
-}
-
-fn split(text: &str) -> Result<(&str, &str), String> {
-    text.strip_prefix(SCHEME)
-        .unwrap_or(text)
-        .split_once('/')
-        .ok_or_else(|| "expected BUCKET/KEY, such as photos/2024/oslo.jpg".to_owned())
-}
-
-/// An object name or a CID.
+/// A remote path as it was typed. Whether it starts in the home or with a bucket can depend on the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Target {
-    Name(Name),
-    Content(Cid),
+pub struct RemotePath {
+    /// The path without [`SCHEME`]. It is never empty.
+    text: String,
+    pub has_scheme: bool,
 }
 
-impl FromStr for Target {
-    type Err = String;
+impl RemotePath {
+    /// Returns the user's home.
+    pub fn home() -> Self {
+        Self { text: ".".to_owned(), has_scheme: false }
+    }
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        match text.parse() {
-            Ok(cid) => Ok(Self::Content(cid)),
-            Err(_) if text.contains('/') => text.parse().map(Self::Name),
-            Err(error) => Err(format!("expected BUCKET/KEY or a CID: {error}")),
-        }
+    pub fn text(&self) -> &str {
+        &self.text
+    }
+
+    /// Returns the part before the first slash, and the rest if there is a slash.
+    pub fn split(&self) -> (&str, Option<&str>) {
+        self.text.split_once('/').map_or((&self.text, None), |(first, rest)| (first, Some(rest)))
     }
 }
 
-impl fmt::Display for Target {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Name(name) => name.fmt(f),
-            Self::Content(cid) => cid.fmt(f),
+impl FromStr for RemotePath {
+    type Err = String;
+
+    fn from_str(typed: &str) -> Result<Self, String> {
+        let text = typed.strip_prefix(SCHEME).unwrap_or(typed);
+        let path = Self { text: text.to_owned(), has_scheme: text.len() < typed.len() };
+        // An unset variable gives an empty path or a leading slash, which must not mean the home.
+        if matches!(path.split().0, "" | ".." | "~")
+            || text.split_once("://").is_some_and(|(it, _)| !it.contains('/'))
+        {
+            return Err(
+                "expected a path in Shoal, such as Photos/oslo.jpg, or . for your home".to_owned()
+            );
         }
+        Ok(path)
+    }
+}
+
+impl fmt::Display for RemotePath {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}", if self.has_scheme { SCHEME } else { "" }, self.text)
     }
 }
 
@@ -129,21 +119,28 @@ pub struct BucketPrefix {
 }
 
 impl BucketPrefix {
+    /// Whether it is a whole bucket or ends in a slash.
+    pub fn is_folder(&self) -> bool {
+        self.prefix.is_empty() || self.prefix.ends_with('/')
+    }
+
+    /// Returns the folder of this name.
+    #[must_use]
+    pub fn to_folder(&self) -> Self {
+        let slash = if self.is_folder() { "" } else { "/" };
+        Self { bucket: self.bucket.clone(), prefix: format!("{}{slash}", self.prefix) }
+    }
+
     /// Appends `name` to the prefix, with a slash in between.
     pub fn join(&self, name: &str) -> Result<Name, String> {
-        let separator = if self.prefix.is_empty() || self.prefix.ends_with('/') { "" } else { "/" };
-        Name::new(&self.bucket, &format!("{}{separator}{name}", self.prefix))
+        Name::new(&self.bucket, &(self.to_folder().prefix + name))
     }
 
     /// Returns the object that the prefix names exactly, if it can name one, and the folder below
     /// it. The folder ends in a slash, so that `a` never includes `ab`.
     pub fn exact_and_folder(&self) -> Result<(Option<Name>, Self), String> {
-        let mut folder = self.clone();
-        if self.prefix.is_empty() || self.prefix.ends_with('/') {
-            return Ok((None, folder));
-        }
-        folder.prefix.push('/');
-        Ok((Some(Name::new(&self.bucket, &self.prefix)?), folder))
+        let exact = (!self.is_folder()).then(|| Name::new(&self.bucket, &self.prefix));
+        Ok((exact.transpose()?, self.to_folder()))
     }
 }
 
@@ -161,39 +158,6 @@ impl FromStr for BucketPrefix {
 impl fmt::Display for BucketPrefix {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}/{}", self.bucket, self.prefix)
-    }
-}
-
-/// The destination of a write: an object name, or a folder if it ends in `/`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Destination {
-    Name(Name),
-    Prefix(BucketPrefix),
-}
-
-impl FromStr for Destination {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        if text.contains('/') && text.ends_with('/') {
-            return text.parse().map(Self::Prefix);
-        }
-        match text.parse() {
-            Ok(name) => Ok(Self::Name(name)),
-            Err(_) if !text.contains('/') => Err(format!(
-                "expected BUCKET/KEY, or BUCKET/PREFIX/ to keep the file's name, such as {text}/"
-            )),
-            Err(invalid) => Err(invalid),
-        }
-    }
-}
-
-impl fmt::Display for Destination {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Name(name) => name.fmt(f),
-            Self::Prefix(location) => location.fmt(f),
-        }
     }
 }
 
@@ -245,26 +209,7 @@ pub fn parents(path: &str) -> impl Iterator<Item = &str> {
 
 #[cfg(test)]
 mod tests {
-    use protocol_base::{Cid, Codec};
-
-    use super::{BucketPrefix, Destination, Name, Target, segment};
-
-    #[test]
-    fn parses_targets_as_cids_or_names() {
-        let cid = Cid::of(Codec::Raw, b"");
-        assert_eq!(cid.to_string().parse(), Ok(Target::Content(cid)));
-        let name = |bucket: &str, key: &str| Name { bucket: bucket.into(), key: key.into() };
-        assert_eq!("b/k".parse(), Ok(Target::Name(name("b", "k"))));
-        assert_eq!("b/a//k/".parse(), Ok(Target::Name(name("b", "a//k/"))));
-        assert_eq!(format!("{cid}/k").parse(), Ok(Target::Name(name(&cid.to_string(), "k"))));
-        let message = "photo.jpg".parse::<Target>().unwrap_err();
-        assert!(message.contains("BUCKET/KEY") && message.contains("CID"), "{message}");
-        for invalid in
-            ["", "b", "b/", "/k", "./k", "../k", "b/.", "b/..", ":b/k", "..:b/k", "a:../k"]
-        {
-            assert!(invalid.parse::<Target>().is_err(), "{invalid}");
-        }
-    }
+    use super::{BucketPrefix, Name, segment};
 
     #[test]
     fn keys_round_trip_through_url_paths() {
@@ -286,14 +231,9 @@ mod tests {
     }
 
     #[test]
-    fn trailing_slash_makes_the_destination_a_prefix() {
-        let location: Destination = "b/p/".parse().unwrap();
-        let Destination::Prefix(location) = location else { panic!("{location:?}") };
-        assert_eq!(location.join("f").unwrap().to_string(), "b/p/f");
+    fn a_name_is_joined_with_one_slash() {
         assert_eq!("b".parse::<BucketPrefix>().unwrap().join("f").unwrap().to_string(), "b/f");
         assert_eq!("b/p".parse::<BucketPrefix>().unwrap().join("f").unwrap().to_string(), "b/p/f");
-        assert!(matches!("b/k".parse(), Ok(Destination::Name(_))));
-        assert!("b".parse::<Destination>().unwrap_err().contains("b/"));
         let folder = "b/../".parse::<BucketPrefix>().unwrap();
         assert_eq!(folder.join("f").unwrap().to_string(), "b/../f");
         assert!("b".parse::<BucketPrefix>().unwrap().join("..").is_err());

@@ -8,6 +8,9 @@ use protocol_base::{Cid, Fault, Kind};
 use crate::endpoint::Endpoints;
 use crate::request::ApiRequest;
 
+/// Attempts of a read-modify-write that keeps conflicting with other writers.
+pub const UPDATE_ATTEMPTS_MAX: u32 = 8;
+
 /// Fetches the metadata of an object or one of its versions.
 ///
 /// # Errors

@@ -36,6 +36,10 @@ pub struct Preconditions {
 }
 
 impl Preconditions {
+    pub const fn is_empty(&self) -> bool {
+        self.if_match.is_none() && self.if_none_match.is_none()
+    }
+
     /// Requires that the object does not exist.
     pub fn absent() -> Self {
         Self { if_none_match: "*".parse().ok(), ..Self::default() }

@@ -4,14 +4,17 @@
 use std::time::Duration;
 
 use clap::{ArgGroup, Args, Subcommand};
+use cli_base::target::SCHEME;
 use cli_base::value::{duration, identifier};
+use protocol_api::doctor::text::shell_word;
 use protocol_base::limits::LOGIN_TTL_MS_MAX;
+use protocol_metadata::metadata::BucketName;
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("change").requires("bucket").requires("grantee")))]
 pub(crate) struct GrantArgs {
     /// Bucket name [default: list the grants of one user or group]
-    #[arg(value_name = "BUCKET", value_parser = identifier)]
+    #[arg(value_name = "BUCKET", value_parser = whole_bucket)]
     pub(crate) bucket: Option<String>,
     /// User whose access to change or list
     #[arg(long, value_name = "NAME", value_parser = identifier, group = "grantee")]
@@ -178,4 +181,15 @@ pub(crate) struct Members {
     /// User names
     #[arg(value_name = "USER", value_parser = identifier, required = true)]
     pub(crate) users: Vec<String>,
+}
+
+fn whole_bucket(text: &str) -> Result<String, String> {
+    let name = text.strip_prefix(SCHEME).unwrap_or(text).trim_end_matches('/');
+    if BucketName::new(name).is_err() {
+        let command = format!("shoal share create {} --user NAME", shell_word(text));
+        return Err(format!(
+            "a grant covers a whole bucket; to give someone a file or folder, run `{command}`"
+        ));
+    }
+    Ok(name.to_owned())
 }

@@ -3,19 +3,18 @@
 use std::path::PathBuf;
 
 use clap::Subcommand;
+use cli_base::target::RemotePath;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum CarCommand {
     /// Write a file or directory tree as a CARv1, verifying every block
-    #[command(
-        after_help = "Examples:\n  shoal car export home-admin/Photos/oslo.jpg -o oslo.car\n  \
+    #[command(after_help = "Examples:\n  shoal car export Photos/oslo.jpg -o oslo.car\n  \
         shoal car export bafy... | ipfs dag import\n\n\
-        The root is written in the CID version that you give. An output file appears only once it is complete."
-    )]
+        The root is written in the CID version that you give. An output file appears only once it is complete.")]
     Export {
-        /// BUCKET/KEY or a CID
-        #[arg(value_name = "TARGET")]
-        target: String,
+        /// File or tree to export
+        #[arg(value_name = "REMOTE")]
+        target: RemotePath,
         /// Output file; `-` is standard output
         #[arg(short, long, value_name = "PATH", default_value = "-")]
         output: PathBuf,

@@ -4,18 +4,16 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use cli_base::pattern::Pattern;
-use cli_base::target::BucketPrefix;
+use cli_base::target::RemotePath;
 
 use super::sync::rate;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum FolderCommand {
     /// Register a folder, and install the per-user service that syncs it
-    #[command(
-        after_help = "Example: shoal folder add ~/Documents shoal://home-admin/Documents\n\n\
+    #[command(after_help = "Example: shoal folder add ~/Documents shoal://Documents\n\n\
                       The folder uses a profile that `shoal login` saved. A missing directory or bucket is \
-                      created, and files that exist on either side are merged."
-    )]
+                      created, and files that exist on either side are merged.")]
     Add(AddFolder),
     /// Show each folder's state, progress, waiting files, conflicts and errors
     #[command(after_help = "Examples:\n  shoal folder ls\n  shoal folder ls ~/Documents --json")]
@@ -68,9 +66,9 @@ pub(crate) struct AddFolder {
     /// Local directory to sync
     #[arg(value_name = "DIR", value_parser = local)]
     pub(crate) directory: PathBuf,
-    /// Remote folder to sync it with, as [shoal://]BUCKET/PREFIX
-    #[arg(value_name = "REMOTE", value_parser = remote)]
-    pub(crate) remote: BucketPrefix,
+    /// Remote folder to sync it with
+    #[arg(value_name = "REMOTE")]
+    pub(crate) remote: RemotePath,
     /// Ignore matching paths on both sides, such as '*.tmp' or /build/ (repeatable)
     #[arg(long, value_name = "GLOB", value_parser = glob)]
     pub(crate) exclude: Vec<String>,
@@ -90,17 +88,9 @@ pub(crate) struct AddFolder {
 
 fn local(text: &str) -> Result<PathBuf, String> {
     if text.is_empty() || text.contains("://") {
-        return Err("expected a local directory, followed by shoal://BUCKET/PREFIX".to_owned());
+        return Err("expected a local directory, followed by the remote folder".to_owned());
     }
     Ok(text.into())
-}
-
-fn remote(text: &str) -> Result<BucketPrefix, String> {
-    // A single word is more likely a folder in the home than a new bucket.
-    if !text.contains('/') {
-        return Err("expected shoal://BUCKET/PREFIX".to_owned());
-    }
-    text.parse()
 }
 
 /// Validates a glob and keeps its text, which the registry stores.

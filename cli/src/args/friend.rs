@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::Subcommand;
-use cli_base::target::BucketPrefix;
+use cli_base::target::{BucketPrefix, RemotePath};
 use cli_base::value::{bytes, identifier};
 use protocol_api::Audience;
 
@@ -74,7 +74,7 @@ pub(crate) enum FriendCommand {
 pub(crate) enum FollowCommand {
     /// Start keeping a copy of another cluster's published folder
     #[command(
-        after_help = "Example: shoal follow add ann:home-admin/Photos/2024 --to home-admin/Ann --max-size 50GB\n\n\
+        after_help = "Example: shoal follow add ann:home-admin/Photos/2024 --to Ann --max-size 50GB\n\n\
                       The cluster updates the copy with no client running. Files that the origin deletes are kept, \
                       and files that you change are not overwritten."
     )]
@@ -83,8 +83,8 @@ pub(crate) enum FollowCommand {
         #[arg(value_name = "NAME:BUCKET[/PREFIX]")]
         from: BucketPrefix,
         /// Folder for the copy; it must be empty, unless you resume a removed follow or use --adopt
-        #[arg(long, value_name = "BUCKET[/PREFIX]")]
-        to: BucketPrefix,
+        #[arg(long, value_name = "REMOTE")]
+        to: RemotePath,
         /// Limit on the copy, including replaced files, such as 50GB
         #[arg(long, value_name = "SIZE", value_parser = bytes)]
         max_size: u64,
@@ -103,31 +103,35 @@ pub(crate) enum FollowCommand {
     #[command(after_help = "Example: shoal follow ls")]
     Ls,
     /// Change the size limit of a copy
-    #[command(after_help = "Example: shoal follow set home-admin/Ann --max-size 80GB")]
+    #[command(after_help = "Example: shoal follow set Ann --max-size 80GB")]
     Set {
         /// The copy's folder, or its ID from `shoal follow ls`
-        follow: String,
+        #[arg(value_name = "FOLLOW")]
+        follow: RemotePath,
         /// Limit on the copy, including replaced files
         #[arg(long, value_name = "SIZE", value_parser = bytes)]
         max_size: u64,
     },
     /// Accept that the origin has rewritten many files, and update them
-    #[command(after_help = "Example: shoal follow confirm home-admin/Ann")]
+    #[command(after_help = "Example: shoal follow confirm Ann")]
     Confirm {
         /// The copy's folder, or its ID from `shoal follow ls`
-        follow: String,
+        #[arg(value_name = "FOLLOW")]
+        follow: RemotePath,
     },
     /// Let a follow publish the files that it has adopted so far
-    #[command(after_help = "Example: shoal follow approve home-admin/Ann")]
+    #[command(after_help = "Example: shoal follow approve Ann")]
     Approve {
         /// The copy's folder, or its ID from `shoal follow ls`
-        follow: String,
+        #[arg(value_name = "FOLLOW")]
+        follow: RemotePath,
     },
     /// Stop following a folder, and keep the copy
-    #[command(after_help = "Example: shoal follow rm home-admin/Ann")]
+    #[command(after_help = "Example: shoal follow rm Ann")]
     Rm {
         /// The copy's folder, or its ID from `shoal follow ls`
-        follow: String,
+        #[arg(value_name = "FOLLOW")]
+        follow: RemotePath,
     },
 }
 

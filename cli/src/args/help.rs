@@ -19,6 +19,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
             "cat",
             "stat",
             "du",
+            "check",
             "mkdir",
             "cp",
             "mv",

@@ -10,7 +10,6 @@ pub(crate) mod friend;
 mod guess;
 mod help;
 pub(crate) mod line;
-pub(crate) mod mkdir;
 pub(crate) mod mount;
 mod object;
 pub(crate) mod oidc;
@@ -27,7 +26,7 @@ pub(crate) mod watch;
 pub(crate) mod webhook;
 
 use clap::{Args, Parser, Subcommand};
-use cli_base::target::BucketPrefix;
+use cli_base::target::RemotePath;
 use cli_base::value;
 use cli_client::profile::ConnectionOptions;
 
@@ -51,9 +50,9 @@ pub(crate) use object::{
     name = "shoal",
     version,
     arg_required_else_help = true,
-    after_help = "Example: shoal upload photo.jpg --to home-admin/Photos/oslo.jpg\n\n\
-                  The examples use the home of the user admin; `shoal home` prints the name of yours. \
-                  TARGET is an object name (BUCKET/KEY) or a CID.\n\n\
+    after_help = "Example: shoal upload photo.jpg --to Photos/\n\n\
+                  A REMOTE path starts in your home, as in Photos/oslo.jpg, or with a bucket, Shared/, NAME: for another \
+                  cluster, or a CID. Your home itself is `.`, and shoal://lab is always the bucket lab.\n\n\
                   Exit status: 0 success, 1 internal error, 2 usage, 3 not found, 4 conflict or precondition failed, \
                   5 denied, 6 unavailable or timed out, 7 corrupt, 8 a `doctor` check failed"
 )]
@@ -113,10 +112,7 @@ pub(crate) enum Action {
 #[derive(Debug, Subcommand)]
 pub(crate) enum LocalCommand {
     /// Keep folders in sync on all your computers, in the background
-    #[command(
-        subcommand,
-        after_help = "Example: shoal folder add ~/Documents shoal://home-admin/Documents"
-    )]
+    #[command(subcommand, after_help = "Example: shoal folder add ~/Documents Documents")]
     Folder(folder::FolderCommand),
     /// Log in with a token or a password, and save a token and the endpoints as a profile
     #[command(
@@ -167,69 +163,65 @@ pub(crate) enum LocalCommand {
 pub(crate) enum Command {
     /// Store files, directory trees or standard input
     #[command(
-        after_help = "Examples:\n  shoal upload photo.jpg --to home-admin/Photos/oslo.jpg --tag place=Oslo\n  \
-                      shoal upload album/ --to home-admin/Photos/2024          (home-admin/Photos/2024/FILE... for every file of the tree)\n  \
-                      shoal upload album/ --to home-admin/Photos/album --tree  (one object that holds the whole directory)\n  \
-                      shoal upload *.jpg --to home-admin/Photos/new/           (home-admin/Photos/new/FILE)\n  \
-                      tar c src | shoal upload - --to home-admin/Backups/src.tar\n  \
-                      shoal upload album/                           (no names: one UnixFS directory, found by its CID)\n\n\
-                      A single file is stored as BUCKET/KEY. If the destination ends in a slash or there are several \
-                      PATHs, each keeps its file name below it. In a directory, each file becomes the object \
-                      KEY/RELATIVE/PATH. Special files are skipped with a warning. An interrupted upload of a file \
+        after_help = "Examples:\n  shoal upload photo.jpg\n  shoal upload photo.jpg --to Photos/oslo.jpg --tag place=Oslo\n  \
+                      shoal upload album --to Photos/       (Photos/album/FILE)\n  \
+                      shoal upload album --to Photos/2024   (Photos/2024/FILE)\n  \
+                      shoal upload *.jpg --to Photos/new/   (Photos/new/FILE)\n  \
+                      tar c src | shoal upload - --to Backups/src.tar\n  \
+                      shoal upload album --pin              (one UnixFS directory, found by its CID)\n\n\
+                      A directory or standard input needs --to or --pin. A file that --to names is replaced, but a \
+                      different file in a folder only with --force. An interrupted upload of a file \
                       of 32 MiB or more resumes if you run the command again within 24 hours."
     )]
     Upload(Upload),
     /// Download an object, a folder or a CID, verifying every block
     #[command(
-        after_help = "Examples:\n  shoal download home-admin/Photos/oslo.jpg\n  shoal download home-admin/Photos/oslo.jpg --version 17 -o old.jpg\n  \
-                      shoal download home-admin/Photos --to Documents    (Documents/Photos/FILE)\n  \
-                      shoal download -r home-admin/Photos/2024 -o album\n  shoal download -r ann:home-admin/Photos/2024\n  shoal download bafy... --range 0-1023 -o head.bin\n  \
-                      shoal download bafy... --import home-admin/Photos/oslo.jpg    (stores what another cluster published)\n\n\
-                      An interrupted download resumes if you run the command again. With -r, identical local files are \
+        after_help = "Examples:\n  shoal download Photos/oslo.jpg\n  shoal download Photos/oslo.jpg --version 17 -o old.jpg\n  \
+                      shoal download Photos --to Documents    (Documents/Photos/FILE)\n  \
+                      shoal download Photos/2024 album\n  shoal download ann:home-admin/Photos/2024\n  shoal download bafy... --range 0-1023 -o head.bin\n  \
+                      shoal download bafy... --import Photos/oslo.jpg    (stores what another cluster published)\n\n\
+                      An interrupted download resumes if you run the command again. For a folder, identical local files are \
                       left alone, and different ones are replaced only with --force."
     )]
     Download(Download),
     /// Sync a local directory and a remote folder, or two remote folders, transferring only what differs
     #[command(
-        after_help = "Examples:\n  shoal sync ~/photos shoal://home-admin/Backups/Photos --exclude '*.tmp'\n  \
-                      shoal sync ~/photos shoal://home-admin/Backups/Photos --watch --delete\n  \
-                      shoal sync --two-way ~/Documents shoal://home-admin/Documents\n  \
-                      shoal sync shoal://home-admin shoal://home-admin/Offsite --from-profile home --to-profile away\n  \
-                      shoal sync shoal://home-admin/Backups/Photos restored --delete --dry-run\n\n\
+        after_help = "Examples:\n  shoal sync ~/photos shoal://Backups/Photos --exclude '*.tmp'\n  \
+                      shoal sync ~/photos shoal://Backups/Photos --watch --delete\n  \
+                      shoal sync --two-way ~/Documents shoal://Documents\n  \
+                      shoal sync shoal://. shoal://Offsite --from-profile home --to-profile away\n  \
+                      shoal sync shoal://Backups/Photos restored --delete --dry-run\n\n\
                       Without --two-way, the contents of SRC become the contents of DST; trailing slashes make no difference. Files are \
-                      compared by content. Owners and empty directories are not stored, and modes and times only with --preserve. A failed \
+                      compared by content. Empty directories, symlinks and modes are kept, and times with --preserve. A failed \
                       file does not stop the others, and running the command again resumes. --delete deletes \
                       nothing unless SRC was listed completely. It also keeps the files of a source directory that is \
                       no longer mounted, or that is empty and is not the one that was synced last time."
     )]
     Sync(sync::SyncArgs),
     /// Copy a local directory into a folder, sending only what has changed since the last time
-    #[command(after_help = "Example: shoal backup ~/Photos --to home-admin/Backups/\n\n\
-                      This runs `shoal sync --preserve ~/Photos shoal://home-admin/Backups/Photos`, which has more options. \
-                      It deletes nothing.")]
+    #[command(after_help = "Example: shoal backup ~/Photos --to Backups/\n\n\
+                      This is like `shoal sync --preserve ~/Photos shoal://Backups/Photos`, which has more options. \
+                      It deletes nothing, and refuses a copy that another computer or directory has made.")]
     Backup(shortcut::BackupArgs),
     /// Show a remote folder as a local one, fetching files when they are read (Linux)
-    #[command(
-        after_help = "Examples:\n  shoal mount shoal://home-admin/Photos ~/Photos --read-only\n  \
-                      shoal mount shoal://home-admin ~/Shoal --keep Documents\n\n\
+    #[command(after_help = "Examples:\n  shoal mount Photos ~/Photos --read-only\n  \
+                      shoal mount . ~/Shoal --keep Documents\n\n\
                       The command runs until it is interrupted or the folder is unmounted. A successful close or \
-                      fsync means that the cluster has the file. Changes that could not be sent are kept and retried."
-    )]
+                      fsync means that the cluster has the file. Changes that could not be sent are kept and retried.")]
     Mount(mount::MountArgs),
     /// Write a file to standard output, verifying every block
     #[command(
-        after_help = "Examples:\n  shoal cat home-admin/todo.txt | less\n  shoal cat bafy... --range 100-199\n  shoal cat --text home-admin/lease.pdf"
+        after_help = "Examples:\n  shoal cat todo.txt | less\n  shoal cat bafy... --range 100-199\n  shoal cat --text lease.pdf"
     )]
     Cat(Cat),
     /// Show the size, visibility, object lock, tags, indexing state and blocks of an object or CID
-    #[command(after_help = "Example: shoal stat home-admin/Photos/oslo.jpg --json\n\n\
+    #[command(after_help = "Example: shoal stat Photos/oslo.jpg --json\n\n\
                       Duplicate blocks are counted once. `new blocks` are those that the previous version lacks.")]
     Stat(Stat),
-    /// List buckets, or the objects in a bucket
+    /// List a folder, or the buckets
     #[command(
-        after_help = "Examples:\n  shoal ls home-admin/Photos/2024/\n  shoal ls\n  shoal ls home-admin --recursive --json\n  \
-                      shoal ls --owner ann\n  shoal ls home-admin --public\n  shoal ls ann:\n  shoal ls ann:home-admin/Photos/2024/\n\n\
-                      Keys are grouped at the next slash after PREFIX unless --recursive is given. \
+        after_help = "Examples:\n  shoal ls Photos/2024\n  shoal ls .\n  shoal ls\n  shoal ls . --recursive --json\n  \
+                      shoal ls --owner ann\n  shoal ls . --public\n  shoal ls ann:\n  shoal ls ann:home-admin/Photos/2024/\n\n\
                       To continue after --limit, pass the JSON's `next` value to --after.\n\n\
                       On a terminal and with --public, labels say why an object is public: `published`, \
                       `public-bucket` (its bucket or folder is published), `public-read` (an S3 ACL), `public-policy` or `public-cid` (the same content is published elsewhere). \
@@ -237,43 +229,44 @@ pub(crate) enum Command {
     )]
     Ls(List),
     /// Create an empty folder in your home or in a bucket, unless it exists
-    #[command(
-        after_help = "Examples:\n  shoal mkdir Family\n  shoal mkdir home-admin/Family/Recipes\n\n\
-                      The folder is in your home, unless the part before a slash is `Shared` or a bucket. \
-                      In a script, any valid bucket name counts, so `photos/2024` creates the bucket `photos`."
-    )]
+    #[command(after_help = "Examples:\n  shoal mkdir Family\n  shoal mkdir Family/Recipes\n\n\
+                      The folder is in your home, unless its path starts with `Shared` or an existing bucket.")]
     Mkdir {
         /// The new folder. Its parent folders need not exist
-        #[arg(value_name = "[BUCKET/]FOLDER")]
-        folder: mkdir::NewFolder,
+        #[arg(value_name = "REMOTE")]
+        folder: RemotePath,
     },
     /// Show the total size of the files in a folder, without earlier versions and the trash
-    #[command(after_help = "Example: shoal du home-admin/Photos")]
+    #[command(after_help = "Example: shoal du Photos")]
     Du {
         /// Bucket or folder [default: your home]
-        #[arg(value_name = "BUCKET[/FOLDER]")]
-        place: Option<BucketPrefix>,
+        #[arg(value_name = "REMOTE")]
+        place: Option<RemotePath>,
     },
+    /// Compare two folders by content, and name the differences
+    #[command(after_help = "Examples:\n  shoal check ~/Photos shoal://Backups/Photos\n  \
+                      shoal check shoal://Photos shoal://Offsite/Photos --to-profile away\n\n\
+                      The exit status is 4 if a file, symlink or empty folder differs, or if a cluster has lost a file. Modes and \
+                      times are not compared. The .shoalignore files of a local A apply to both sides.")]
+    Check(sync::CheckArgs),
     /// List or empty the trash; `shoal restore` brings files back
     #[command(subcommand, after_help = "Example: shoal trash ls")]
     Trash(shortcut::TrashCommand),
     /// Print the name of your home, the private bucket that the console calls "My files"
-    #[command(after_help = "Example: shoal upload notes.txt --to \"$(shoal home)/\"")]
+    #[command(after_help = "Example: shoal home")]
     Home {
         /// Create the home if you have none
         #[arg(long)]
         create: bool,
     },
     /// Print the keys that change in a bucket
-    #[command(
-        after_help = "Examples:\n  shoal watch home-admin/Photos/2024/\n  shoal watch home-admin --json\n\n\
+    #[command(after_help = "Examples:\n  shoal watch Photos/2024/\n  shoal watch . --json\n\n\
                       The command runs until it is interrupted, and waits out outages. \
-                      A `reset` line means that changes may have been missed."
-    )]
+                      A `reset` line means that changes may have been missed.")]
     Watch(watch::WatchArgs),
     /// Search object names, tags and the text of documents
     #[command(
-        after_help = "Examples:\n  shoal search holiday oslo\n  shoal search invoice --in home-admin/Work\n  shoal search 'oslo -draft type:image size:>1MB'\n  \
+        after_help = "Examples:\n  shoal search holiday oslo\n  shoal search invoice --in Work\n  shoal search 'oslo -draft type:image size:>1MB'\n  \
                       shoal search 'tag:place=Oslo' --json\n\n\
                       On a terminal, the best matches in names and text come first, in any word form, then typos, and last \
                       files that lack some of the words. With piped output or --json, every term must match, only names \
@@ -285,12 +278,12 @@ pub(crate) enum Command {
     )]
     Search(Search),
     /// List the files whose text search could not read, or try them again
-    #[command(after_help = "Example: shoal unreadable home-admin --retry")]
+    #[command(after_help = "Example: shoal unreadable . --retry")]
     Unreadable(unreadable::Unreadable),
     /// Remove objects, object versions or unnamed content
     #[command(
-        after_help = "Examples:\n  shoal rm home-admin/Photos/oslo.jpg\n  shoal rm home-admin/Photos/oslo.jpg --version 17\n  \
-                      shoal rm --recursive home-admin/Photos/2024/\n  shoal rm --recursive --deleted home-admin\n  \
+        after_help = "Examples:\n  shoal rm Photos/oslo.jpg\n  shoal rm Photos/oslo.jpg --version 17\n  \
+                      shoal rm --recursive Photos/2024/\n  shoal rm --recursive --deleted home-admin\n  \
                       shoal rm --recursive --old-versions home-admin\n  shoal rm bafy...\n\n\
                       Without --version, the result depends on the mode that `shoal bucket show` reports. A native bucket \
                       keeps the object in its trash for the bucket's period, and one with S3 versioning enabled keeps \
@@ -299,66 +292,59 @@ pub(crate) enum Command {
                       versioning is suspended."
     )]
     Rm(Remove),
-    /// Copy an object or a folder within the cluster, without transferring data
+    /// Copy a file or folder. Within the cluster, no data is transferred
     #[command(
-        after_help = "Examples:\n  shoal cp home-admin/Photos/oslo.jpg home-admin/Photos/cover.jpg\n  shoal cp home-admin/Photos/oslo.jpg home-admin/Backups/\n  \
-                      shoal cp -r home-admin/Photos/2024 home-admin/Backups/old     (home-admin/Backups/old/FILE)\n  \
-                      shoal cp -r home-admin/Photos/2024 home-admin/Backups/old/    (home-admin/Backups/old/2024/FILE)\n  \
-                      shoal cp -r home-admin/Photos/2024/ home-admin/Backups/old/   (home-admin/Backups/old/FILE)"
+        after_help = "Examples:\n  shoal cp Photos/oslo.jpg Photos/cover.jpg\n  shoal cp Photos/oslo.jpg Backups/\n  \
+                      shoal cp -r Photos/2024 Backups/old     (Backups/old/FILE)\n  \
+                      shoal cp -r Photos/2024 Backups/old/    (Backups/old/2024/FILE)\n  \
+                      shoal cp -r Photos/2024/ Backups/old/   (Backups/old/FILE)"
     )]
     Cp(Copy),
     /// Rename an object atomically, or a folder object by object
     #[command(
-        after_help = "Examples:\n  shoal mv home-admin/Photos/oslo.jpg home-admin/Photos/2024/\n  shoal mv -r home-admin/Photos/new home-admin/Photos/2025\n\n\
+        after_help = "Examples:\n  shoal mv Photos/oslo.jpg Photos/2024/\n  shoal mv -r Photos/new Photos/2025\n\n\
                       An object's whole version history moves with it. If the destination cannot \
                       keep that history, the move is refused. In a bucket with S3 versioning enabled, such a history, or \
                       one with a locked version, stays under the old name instead."
     )]
     Mv(Move),
     /// Atomically replace an object's content, keeping its tags and media type
-    #[command(
-        after_help = "Example: shoal update photo.jpg home-admin/Photos/oslo.jpg --if-match 17\n\n\
-                      The object must exist. Use `shoal upload` to create one."
-    )]
+    #[command(after_help = "Example: shoal update photo.jpg Photos/oslo.jpg --if-match 17\n\n\
+                      The object must exist. Use `shoal upload` to create one.")]
     Update(Update),
     /// Overwrite a byte range, creating a version that shares unchanged blocks
-    #[command(after_help = "Example: printf 2025 | shoal write home-admin/todo.txt --offset 100")]
+    #[command(after_help = "Example: printf 2025 | shoal write todo.txt --offset 100")]
     Write(Write),
     /// Append to an object, creating a version that shares unchanged blocks
-    #[command(after_help = "Example: date | shoal append home-admin/today.txt")]
+    #[command(after_help = "Example: date | shoal append today.txt")]
     Append(Append),
     /// List the versions of an object, newest first
-    #[command(after_help = "Example: shoal versions home-admin/Photos/oslo.jpg")]
+    #[command(after_help = "Example: shoal versions Photos/oslo.jpg")]
     Versions(Versions),
     /// Restore an older version, deleted objects, or the state of a folder at an earlier time
     #[command(
-        override_usage = "shoal restore [OPTIONS] <TARGET> <V>          an older version\n       \
-                          shoal restore [OPTIONS] <TARGET>              a deleted file or folder\n       \
-                          shoal restore [OPTIONS] -r <TARGET>           every deleted file in a folder\n       \
-                          shoal restore [OPTIONS] -r <TARGET> --at <TIME>",
-        after_help = "Examples:\n  shoal restore home-admin/old.txt\n  shoal restore home-admin/Photos/oslo.jpg 17\n  shoal restore -r home-admin/Photos/2024/\n  \
-                      shoal restore -r home-admin --at '2h ago' --dry-run\n\n\
+        override_usage = "shoal restore [OPTIONS] <REMOTE> <V>          an older version\n       \
+                          shoal restore [OPTIONS] <REMOTE>              a deleted file or folder\n       \
+                          shoal restore [OPTIONS] -r <REMOTE>           every deleted file in a folder\n       \
+                          shoal restore [OPTIONS] -r <REMOTE> --at <TIME>",
+        after_help = "Examples:\n  shoal restore old.txt\n  shoal restore Photos/oslo.jpg 17\n  shoal restore -r Photos/2024/\n  \
+                      shoal restore -r . --at '2h ago' --dry-run\n\n\
                       With --at, earlier content returns as new versions and newer objects go to the trash. The exit \
                       status is 3 if a version of that time is no longer retained, and nothing is then deleted.\n\n\
                       A restored object is private until you publish it, unless its bucket or folder is published."
     )]
     Restore(Restore),
     /// Show, set or remove an object's tags
-    #[command(
-        after_help = "Examples:\n  shoal tag home-admin/Photos/oslo.jpg place=Oslo year=2024\n  \
-                      shoal tag home-admin/Photos/oslo.jpg --remove year\n\n\
-                      Changing tags renumbers the current version, as `publish` does. Older versions are unaffected."
-    )]
+    #[command(after_help = "Examples:\n  shoal tag Photos/oslo.jpg place=Oslo year=2024\n  \
+                      shoal tag Photos/oslo.jpg --remove year\n\n\
+                      Changing tags renumbers the current version, as `publish` does. Older versions are unaffected.")]
     Tag(Tags),
     /// Share files and folders with users, with groups or by link
-    #[command(
-        subcommand,
-        after_help = "Example: shoal share create home-admin/Family/ --user ann --write"
-    )]
+    #[command(subcommand, after_help = "Example: shoal share create Family/ --user ann --write")]
     Share(share::ShareCommand),
     /// Make objects searchable and readable by other clusters, and print their public links
     #[command(
-        after_help = "Examples:\n  shoal publish home-admin/Photos/oslo.jpg --audience friends\n  shoal publish --recursive home-admin/Photos/2024/\n  shoal publish --folder home-admin/Photos/2024\n  shoal publish --bucket photos\n\n\
+        after_help = "Examples:\n  shoal publish Photos/oslo.jpg --audience friends\n  shoal publish --recursive Photos/2024/\n  shoal publish --folder Photos/2024\n  shoal publish --bucket photos\n\n\
                       An object stays public after `update`, `write`, `append`, `tag` and `mv`. Uploading over it \
                       makes it private unless --public is given. Copies, restored versions and objects added \
                       later under the same prefix are private, unless you use --folder or --bucket.\n\n\
@@ -367,7 +353,7 @@ pub(crate) enum Command {
     Publish(Publish),
     /// Make public objects private again
     #[command(
-        after_help = "Examples:\n  shoal unpublish home-admin/Photos/oslo.jpg\n  shoal unpublish --recursive home-admin\n  shoal unpublish --bucket photos\n\n\
+        after_help = "Examples:\n  shoal unpublish Photos/oslo.jpg\n  shoal unpublish --recursive .\n  shoal unpublish --bucket photos\n\n\
                       This also removes the S3 public-read ACL from every version of an object, and from a whole \
                       bucket. --recursive, --folder and --bucket all withdraw everything below their path. \
                       The bucket's policy is not changed; a warning says if it leaves anything public. \
@@ -382,10 +368,7 @@ pub(crate) enum Command {
     #[command(subcommand, after_help = "Example: shoal follow ls")]
     Follow(friend::FollowCommand),
     /// Exchange content with IPFS tools as CAR files
-    #[command(
-        subcommand,
-        after_help = "Example: shoal car export home-admin/Photos/oslo.jpg -o oslo.car"
-    )]
+    #[command(subcommand, after_help = "Example: shoal car export Photos/oslo.jpg -o oslo.car")]
     Car(CarCommand),
     /// Inspect the catalogs that other clusters publish
     #[command(subcommand, after_help = "Example: shoal catalog clusters")]
@@ -559,7 +542,7 @@ mod tests {
             "shoal user set ann --unrestricted",
             "shoal key create --expires 30d",
             "shoal grant",
-            "shoal grant b --user ann --write",
+            "shoal grant lab --user ann --write",
             "shoal audit --limit 5",
             "shoal user rm ann",
             "shoal key create --user ann --label l",
@@ -596,11 +579,11 @@ mod tests {
     fn rejects_invalid_command_lines() {
         for line in [
             "shoal upload",
-            "shoal upload a --tag k=v",
-            "shoal upload a --public",
+            "shoal upload a --pin --tag k=v",
+            "shoal upload a --pin --public",
             "shoal upload a --tree",
-            "shoal upload a --if-none-match *",
-            "shoal upload a --to b",
+            "shoal upload a --pin --if-none-match *",
+            "shoal upload a --to /b",
             "shoal upload a --to b/k --tag novalue",
             "shoal upload a --replicas 0",
             "shoal upload a --replicas 9",
@@ -611,7 +594,6 @@ mod tests {
             "shoal rm",
             "shoal cp b/k",
             "shoal write b/k p",
-            "shoal write bafy --offset 1",
             "shoal restore b/k --if-match 7",
             "shoal restore b/k 7 --version 8",
             "shoal restore b/k 7 --dry-run",
@@ -623,7 +605,7 @@ mod tests {
             "shoal lock n make",
             "shoal lock n --ttl 0 -- make",
             "shoal cluster set p",
-            "shoal stat word",
+            "shoal stat ../word",
             "shoal search",
             "shoal search x --limit 0",
             "shoal download b/k --import b/l -o x",
@@ -651,9 +633,9 @@ mod tests {
             "shoal user set ann",
             "shoal user set ann --restricted --unrestricted",
             "shoal key create --expires 0",
-            "shoal grant b --read",
+            "shoal grant lab --read",
             "shoal grant --user ann --read",
-            "shoal grant b --user ann --read --revoke",
+            "shoal grant lab --user ann --read --revoke",
             "shoal queue retry",
             "shoal queue retry --all 7",
             "shoal queue forget x",

@@ -3,14 +3,14 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use cli_base::target::BucketPrefix;
+use cli_base::target::RemotePath;
 use cli_base::value;
 
 #[derive(Debug, Args)]
 pub(crate) struct MountArgs {
-    /// Bucket or folder to mount, or shoal://Shared/NAME
-    #[arg(value_name = "shoal://BUCKET[/PREFIX]")]
-    pub(crate) location: BucketPrefix,
+    /// Folder to mount
+    #[arg(value_name = "REMOTE")]
+    pub(crate) location: RemotePath,
     /// Empty directory in which it appears
     #[arg(value_name = "DIR")]
     pub(crate) directory: PathBuf,

@@ -1,11 +1,11 @@
 //! Arguments of the commands that transfer, list and change objects.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args, ValueEnum};
 use cli_base::moment::Moment;
 use cli_base::pattern::Pattern;
-use cli_base::target::{BucketPrefix, Destination, Name, Target};
+use cli_base::target::{BucketPrefix, RemotePath};
 use cli_base::value::{Match, Range, Tag};
 use cli_client::request::Preconditions;
 use cli_transfer::upload::options::{Labels, Storage};
@@ -17,13 +17,16 @@ pub(crate) struct Upload {
     /// Files, directories, or `-` for standard input
     #[arg(required = true, value_name = "PATH")]
     pub(crate) paths: Vec<PathBuf>,
-    /// Object name, or a prefix ending in `/` under which each PATH keeps its file name [default: store by CID only]
-    #[arg(long, value_name = "BUCKET/KEY")]
-    pub(crate) to: Option<Destination>,
+    /// New name, or a folder in which each PATH keeps its name [default: your home]
+    #[arg(long, value_name = "REMOTE")]
+    pub(crate) to: Option<RemotePath>,
+    /// Store by CID alone, without a name
+    #[arg(long, conflicts_with_all = ["to", "tags", "public", "content_type", "preserve", "if_match", "if_none_match", "force"])]
+    pub(crate) pin: bool,
     /// Store one directory as a single object, without modes or times [default: one object per file]
     #[arg(long, requires = "to", conflicts_with_all = ["content_type", "preserve"])]
     pub(crate) tree: bool,
-    /// Replace a file even if standard input is empty
+    /// Replace different files in a folder, and let empty standard input replace a file
     #[arg(long)]
     pub(crate) force: bool,
     /// Continue after a file fails; failures are listed and the exit status is non-zero
@@ -50,19 +53,19 @@ pub(crate) struct Upload {
 #[derive(Clone, Debug, Args)]
 pub(crate) struct LabelArgs {
     /// Tag to set (repeatable)
-    #[arg(long = "tag", value_name = "K=V", requires = "to")]
+    #[arg(long = "tag", value_name = "K=V")]
     pub(crate) tags: Vec<Tag>,
     /// Publish the object, so that other clusters can find and read it
-    #[arg(long, requires = "to")]
+    #[arg(long)]
     pub(crate) public: bool,
     /// Who may find and read what this cluster publishes: friends or everyone. Its first publication needs this
     #[arg(long, value_name = "WHO", value_parser = super::friend::audience, requires = "public")]
     pub(crate) audience: Option<protocol_api::Audience>,
     /// Media type [default: guessed from the file's name]
-    #[arg(long, value_name = "TYPE", requires = "to")]
+    #[arg(long, value_name = "TYPE")]
     pub(crate) content_type: Option<String>,
     /// Record the mode and modification time of every folder, as well as of every file
-    #[arg(long, requires = "to")]
+    #[arg(long)]
     pub(crate) preserve: bool,
 }
 
@@ -77,10 +80,10 @@ impl From<&LabelArgs> for Labels {
 #[derive(Clone, Debug, Args)]
 pub(crate) struct PreconditionArgs {
     /// Require this current version or CID at the destination; `*` requires that it exists
-    #[arg(long, value_name = "V", requires = "to")]
+    #[arg(long, value_name = "V")]
     pub(crate) if_match: Option<Match>,
     /// Fail if the destination has this version or CID; `*` requires that it does not exist
-    #[arg(long, value_name = "V", requires = "to")]
+    #[arg(long, value_name = "V")]
     pub(crate) if_none_match: Option<Match>,
 }
 
@@ -125,15 +128,18 @@ pub(crate) enum ChunkerName {
 
 #[derive(Debug, Args)]
 pub(crate) struct Download {
-    /// BUCKET/KEY or a CID; with --recursive, BUCKET or BUCKET/PREFIX. NAME:BUCKET is a bucket of another cluster
-    #[arg(value_name = "TARGET")]
-    pub(crate) target: String,
-    /// Download every object below PREFIX/ into the output directory
+    /// File or folder to download
+    #[arg(value_name = "REMOTE")]
+    pub(crate) target: RemotePath,
+    /// The same as --output
+    #[arg(value_name = "PATH", conflicts_with_all = ["output", "to", "import"])]
+    destination: Option<PathBuf>,
+    /// Take the folder, even if a file has the same name
     #[arg(short, long, conflicts_with_all = ["range", "version", "import"])]
     pub(crate) recursive: bool,
     /// Output file or directory; `-` is standard output [default: the last part of the key, or the CID]
     #[arg(short, long, value_name = "PATH")]
-    pub(crate) output: Option<PathBuf>,
+    output: Option<PathBuf>,
     /// Directory to put the file or folder in, under its own name
     #[arg(long, value_name = "DIR", conflicts_with_all = ["output", "import"])]
     pub(crate) to: Option<PathBuf>,
@@ -149,22 +155,22 @@ pub(crate) struct Download {
     /// Restore exact modes and modification times [default: the recorded modes, narrowed by the umask]
     #[arg(long, conflicts_with_all = ["range", "import"])]
     pub(crate) preserve: bool,
-    /// Store another cluster's public file or directory as this object instead of writing a file; TARGET must be a CID or NAME:BUCKET/KEY
-    #[arg(long, value_name = "BUCKET/KEY", value_parser = Name::parse_for_body, conflicts_with_all = ["output", "range", "version", "force"])]
-    pub(crate) import: Option<Name>,
+    /// Store another cluster's public file or directory as this object instead of writing a file
+    #[arg(long, value_name = "REMOTE", conflicts_with_all = ["output", "range", "version", "force"])]
+    pub(crate) import: Option<RemotePath>,
 }
 
 impl Download {
-    pub(crate) const fn takes_folder(&self) -> bool {
-        self.recursive || (self.to.is_some() && self.range.is_none() && self.version.is_none())
+    pub(crate) fn output(&self) -> Option<&Path> {
+        self.output.as_deref().or(self.destination.as_deref())
     }
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Cat {
-    /// BUCKET/KEY or a CID
-    #[arg(value_name = "TARGET")]
-    pub(crate) target: Target,
+    /// File to read
+    #[arg(value_name = "REMOTE")]
+    pub(crate) target: RemotePath,
     /// Inclusive byte range, starting at 0; `A-` reads to the end
     #[arg(long, value_name = "A-B")]
     pub(crate) range: Option<Range>,
@@ -178,9 +184,9 @@ pub(crate) struct Cat {
 
 #[derive(Debug, Args)]
 pub(crate) struct Stat {
-    /// BUCKET/KEY or a CID
-    #[arg(value_name = "TARGET")]
-    pub(crate) target: Target,
+    /// File or folder to describe
+    #[arg(value_name = "REMOTE")]
+    pub(crate) target: RemotePath,
     /// Object version [default: the current one]
     #[arg(long, value_name = "V")]
     pub(crate) version: Option<String>,
@@ -191,9 +197,12 @@ pub(crate) struct Stat {
 
 #[derive(Debug, Args)]
 pub(crate) struct List {
-    /// Bucket and key prefix to list; NAME is a friend's name or another cluster's ID [default: list the buckets]
-    #[arg(value_name = "[NAME:]BUCKET[/PREFIX]")]
-    pub(crate) place: Option<BucketPrefix>,
+    /// Folder or file to list; `.` is your home [default: list the buckets]
+    #[arg(value_name = "REMOTE")]
+    pub(crate) place: Option<RemotePath>,
+    /// List every name that starts with REMOTE, such as run1 and run10
+    #[arg(long, requires = "place")]
+    pub(crate) prefix: bool,
     /// List only objects written by this user, in all buckets unless one is given
     #[arg(long, value_name = "NAME")]
     pub(crate) owner: Option<String>,
@@ -278,10 +287,10 @@ pub(crate) struct Publish {
 
 #[derive(Debug, Args)]
 pub(crate) struct PublishTargets {
-    /// BUCKET/KEY, or the CID of a file or directory that you uploaded without a name; with --recursive also BUCKET or BUCKET/PREFIX/; with --folder, BUCKET/PREFIX; with --bucket, BUCKET
-    #[arg(required = true, value_name = "TARGET")]
-    pub(crate) names: Vec<String>,
-    /// Include every existing object below KEY/ or in the bucket
+    /// File, or the CID of a pin. A folder needs --recursive or --folder, and a bucket --recursive or --bucket
+    #[arg(required = true, value_name = "REMOTE")]
+    pub(crate) names: Vec<RemotePath>,
+    /// Include every file that is in the folder now
     #[arg(short, long)]
     pub(crate) recursive: bool,
     /// Change the folder as a whole, which also covers files that are added or replaced later
@@ -294,9 +303,9 @@ pub(crate) struct PublishTargets {
 
 #[derive(Debug, Args)]
 pub(crate) struct Remove {
-    /// BUCKET/KEY or a CID; with --recursive also BUCKET or BUCKET/PREFIX/
-    #[arg(required = true, value_name = "TARGET")]
-    pub(crate) targets: Vec<String>,
+    /// File, the CID of a pin, or with --recursive a folder
+    #[arg(required = true, value_name = "REMOTE")]
+    pub(crate) targets: Vec<RemotePath>,
     /// Permanently remove only this version
     #[arg(long, value_name = "V", conflicts_with = "recursive")]
     pub(crate) version: Option<String>,
@@ -306,9 +315,12 @@ pub(crate) struct Remove {
     /// Permanently remove the older versions of objects, and keep the current ones and the trash
     #[arg(long, conflicts_with_all = ["version", "if_match", "deleted"])]
     pub(crate) old_versions: bool,
-    /// Also remove every object below KEY/ or in the bucket
+    /// Remove a folder and everything in it
     #[arg(short, long)]
     pub(crate) recursive: bool,
+    /// Do not ask before removing a folder from a bucket that keeps no deleted files
+    #[arg(long)]
+    pub(crate) yes: bool,
     /// Require this current version or CID; with --version, the check applies to that version
     #[arg(long, value_name = "V", conflicts_with = "recursive")]
     pub(crate) if_match: Option<Match>,
@@ -316,13 +328,13 @@ pub(crate) struct Remove {
 
 #[derive(Debug, Args)]
 pub(crate) struct Copy {
-    /// Source BUCKET/KEY; with --recursive, BUCKET or BUCKET/PREFIX
+    /// File, or with --recursive a folder
     #[arg(value_name = "FROM")]
-    pub(crate) from: String,
-    /// Destination name, or a prefix ending in `/` under which FROM keeps its last component
+    pub(crate) from: RemotePath,
+    /// New name, or a folder in which FROM keeps its name
     #[arg(value_name = "TO")]
-    pub(crate) to: String,
-    /// Copy the object FROM and every object below FROM/
+    pub(crate) to: RemotePath,
+    /// Copy a folder and everything in it
     #[arg(short, long, conflicts_with = "version")]
     pub(crate) recursive: bool,
     /// Object version [default: the current one]
@@ -340,13 +352,13 @@ pub(crate) struct Copy {
 
 #[derive(Debug, Args)]
 pub(crate) struct Move {
-    /// Source BUCKET/KEY; with --recursive, BUCKET or BUCKET/PREFIX
+    /// File, or with --recursive a folder
     #[arg(value_name = "FROM")]
-    pub(crate) from: String,
-    /// Destination name, or a prefix ending in `/` under which FROM keeps its last component
+    pub(crate) from: RemotePath,
+    /// New name, or a folder in which FROM keeps its name
     #[arg(value_name = "TO")]
-    pub(crate) to: String,
-    /// Move the object FROM and every object below FROM/
+    pub(crate) to: RemotePath,
+    /// Move a folder and everything in it
     #[arg(short, long)]
     pub(crate) recursive: bool,
     #[command(flatten)]
@@ -359,8 +371,8 @@ pub(crate) struct Update {
     #[arg(value_name = "PATH")]
     pub(crate) path: PathBuf,
     /// The object to replace
-    #[arg(value_name = "BUCKET/KEY")]
-    pub(crate) name: Name,
+    #[arg(value_name = "REMOTE")]
+    pub(crate) name: RemotePath,
     /// Require this current version or CID
     #[arg(long, value_name = "V")]
     pub(crate) if_match: Option<Match>,
@@ -374,8 +386,8 @@ pub(crate) struct Update {
 #[derive(Debug, Args)]
 pub(crate) struct Write {
     /// The object to change
-    #[arg(value_name = "BUCKET/KEY")]
-    pub(crate) name: Name,
+    #[arg(value_name = "REMOTE")]
+    pub(crate) name: RemotePath,
     /// A file, or `-` for standard input
     #[arg(value_name = "PATH", default_value = "-")]
     pub(crate) path: PathBuf,
@@ -390,8 +402,8 @@ pub(crate) struct Write {
 #[derive(Debug, Args)]
 pub(crate) struct Append {
     /// The object to change
-    #[arg(value_name = "BUCKET/KEY")]
-    pub(crate) name: Name,
+    #[arg(value_name = "REMOTE")]
+    pub(crate) name: RemotePath,
     /// A file, or `-` for standard input
     #[arg(value_name = "PATH", default_value = "-")]
     pub(crate) path: PathBuf,
@@ -403,8 +415,8 @@ pub(crate) struct Append {
 #[derive(Debug, Args)]
 pub(crate) struct Versions {
     /// The object
-    #[arg(value_name = "BUCKET/KEY")]
-    pub(crate) name: Name,
+    #[arg(value_name = "REMOTE")]
+    pub(crate) name: RemotePath,
     /// Maximum number of rows
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) limit: Option<u64>,
@@ -416,16 +428,16 @@ pub(crate) struct Versions {
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("chosen_version").args(["version", "version_option"]).conflicts_with_all(["recursive", "at", "dry_run", "force"])))]
 pub(crate) struct Restore {
-    /// BUCKET/KEY or a deleted folder; with --recursive, any folder or BUCKET
-    #[arg(value_name = "TARGET")]
-    pub(crate) target: BucketPrefix,
+    /// File or deleted folder; with --recursive, any folder
+    #[arg(value_name = "REMOTE")]
+    pub(crate) target: RemotePath,
     /// The version to restore [default: bring TARGET back from the trash]
     #[arg(value_name = "V")]
     version: Option<String>,
     /// The version to restore, as an option
     #[arg(long = "version", value_name = "V")]
     version_option: Option<String>,
-    /// Restore KEY and everything below KEY/ from the trash, or with --at to that time
+    /// Restore everything in the folder from the trash, or with --at to that time
     #[arg(short, long)]
     pub(crate) recursive: bool,
     /// Return to the state at this time, such as "2h ago", "2026-05-17 09:30" or 2026-05-17T07:30:00Z
@@ -464,8 +476,8 @@ pub(super) fn trash_period(text: &str) -> Result<u64, String> {
 #[derive(Debug, Args)]
 pub(crate) struct Tags {
     /// The object
-    #[arg(value_name = "BUCKET/KEY")]
-    pub(crate) name: Name,
+    #[arg(value_name = "REMOTE")]
+    pub(crate) name: RemotePath,
     /// Tags to set; other tags are kept
     #[arg(value_name = "K=V")]
     pub(crate) tags: Vec<Tag>,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::{ArgGroup, Args, Subcommand};
-use cli_base::target::BucketPrefix;
+use cli_base::target::RemotePath;
 use cli_base::value::{bytes, identifier};
 
 const LINK_OPTIONS: [&str; 8] =
@@ -12,27 +12,23 @@ const LINK_OPTIONS: [&str; 8] =
 #[derive(Debug, Subcommand)]
 pub(crate) enum ShareCommand {
     /// Share a file or folder with a user or a group, or create a link and print its URL
-    #[command(
-        after_help = "Examples:\n  shoal share create home-admin/Family/ --user ann --write\n  \
-                      shoal share create home-admin/Photos/oslo.jpg\n  \
-                      shoal share create home-admin/Photos/2024/ --expires 7d --password\n  \
-                      shoal share create home-admin/scan.pdf --fixed\n  \
-                      shoal share create home-admin/Inbox/wedding/ --upload --max-size 20GB\n\n\
+    #[command(after_help = "Examples:\n  shoal share create Family/ --user ann --write\n  \
+                      shoal share create Photos/oslo.jpg\n  \
+                      shoal share create Photos/2024/ --expires 7d --password\n  \
+                      shoal share create scan.pdf --fixed\n  \
+                      shoal share create Inbox/wedding/ --upload --max-size 20GB\n\n\
                       A user finds the share as Shared/NAME. Sharing it again changes their access.\n\n\
                       Anyone who has the URL can use the link, at the address of any peer. It serves the \
-                      current content unless it is --fixed, and it stops working if you lose access."
-    )]
+                      current content unless it is --fixed, and it stops working if you lose access.")]
     Create(NewShare),
     /// List links, with the URLs of your own, or shares with people
-    #[command(
-        after_help = "Examples:\n  shoal share ls\n  shoal share ls home-admin/Photos/oslo.jpg\n  \
+    #[command(after_help = "Examples:\n  shoal share ls\n  shoal share ls Photos/oslo.jpg\n  \
                       shoal share ls --people\n  shoal share ls --received\n\n\
-                      Administrators see all links. The owner of a bucket sees other users' links into it by naming it."
-    )]
+                      Administrators see all links. The owner of a bucket sees other users' links into it by naming it.")]
     Ls {
         /// Only the shares in this bucket, or those that reach this file or folder
-        #[arg(value_name = "BUCKET[/KEY]")]
-        target: Option<BucketPrefix>,
+        #[arg(value_name = "REMOTE")]
+        target: Option<RemotePath>,
         /// List what you have shared with users and groups, instead of links
         #[arg(long)]
         people: bool,
@@ -62,9 +58,9 @@ pub(crate) enum ShareCommand {
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("recipient").args(["user", "group"]).conflicts_with_all(LINK_OPTIONS)))]
 pub(crate) struct NewShare {
-    /// A file as BUCKET/KEY, or a folder as BUCKET/PREFIX/ or BUCKET/
-    #[arg(value_name = "BUCKET/PATH")]
-    pub(crate) target: BucketPrefix,
+    /// File or folder. A link can also cover a whole bucket
+    #[arg(value_name = "REMOTE")]
+    pub(crate) target: RemotePath,
     /// Share with this user, instead of by link
     #[arg(long, value_name = "NAME", value_parser = identifier)]
     pub(crate) user: Option<String>,

@@ -1,12 +1,10 @@
-//! Arguments of `shoal backup` and `shoal trash`, which run other commands.
+//! Arguments of `shoal backup` and `shoal trash`.
 
-use std::ffi::OsString;
 use std::path::PathBuf;
 
-use clap::{Args, Command, Subcommand};
+use clap::{Args, Subcommand};
 use cli_base::pattern::Pattern;
-use cli_base::target::BucketPrefix;
-use protocol_base::{Fault, Kind};
+use cli_base::target::RemotePath;
 
 #[derive(Debug, Args)]
 pub(crate) struct BackupArgs {
@@ -14,8 +12,8 @@ pub(crate) struct BackupArgs {
     #[arg(value_name = "DIR")]
     pub(crate) directory: PathBuf,
     /// Folder in which the copy gets the directory's name
-    #[arg(long, value_name = "BUCKET/FOLDER")]
-    pub(crate) to: BucketPrefix,
+    #[arg(long, value_name = "REMOTE")]
+    pub(crate) to: RemotePath,
     /// Leave out matching paths, such as '*.tmp' or /build/ (repeatable)
     #[arg(long, value_name = "GLOB")]
     pub(crate) exclude: Vec<Pattern>,
@@ -33,25 +31,17 @@ pub(crate) enum TrashCommand {
     #[command(after_help = "Example: shoal trash ls")]
     Ls {
         /// Bucket or folder [default: all of yours]
-        #[arg(value_name = "BUCKET[/FOLDER]")]
-        place: Option<BucketPrefix>,
+        #[arg(value_name = "REMOTE")]
+        place: Option<RemotePath>,
     },
     /// Permanently remove deleted files, with all their versions
-    #[command(after_help = "Example: shoal trash empty home-admin/Drafts/")]
+    #[command(after_help = "Example: shoal trash empty Drafts/")]
     Empty {
         /// Bucket or folder [default: your home]
-        #[arg(value_name = "BUCKET[/FOLDER]")]
-        place: Option<BucketPrefix>,
+        #[arg(value_name = "REMOTE")]
+        place: Option<RemotePath>,
         /// Do not ask for confirmation
         #[arg(long)]
         yes: bool,
     },
-}
-
-/// Parses the arguments of the command that a shortcut runs, so that it gets that command's defaults.
-pub(crate) fn arguments<T: Args>(words: &[impl Into<OsString> + Clone]) -> Result<T, Fault> {
-    let command = T::augment_args(Command::new("shoal").no_binary_name(true));
-    let matches = command.try_get_matches_from(words.iter().cloned());
-    let parsed = matches.and_then(|matches| T::from_arg_matches(&matches));
-    parsed.map_err(|error| Fault::new(Kind::Invalid, super::parse::usage_message(&error, &[])))
 }

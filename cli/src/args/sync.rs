@@ -1,13 +1,15 @@
-//! Options of `shoal sync`.
+//! Options of `shoal sync` and `shoal check`.
 
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use cli_base::pattern::Pattern;
-use cli_base::target::{BucketPrefix, SCHEME};
+use cli_base::target::{RemotePath, SCHEME};
 use cli_base::value;
+
+use crate::paths;
 
 /// The lowest bandwidth limit. Below it, one block would take minutes.
 const RATE_MIN: u64 = 16 << 10;
@@ -15,10 +17,10 @@ const RATE_MIN: u64 = 16 << 10;
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("deleting").args(["delete", "two_way"]))]
 pub(crate) struct SyncArgs {
-    /// Local directory or shoal://BUCKET/PREFIX to read
-    #[arg(value_name = "SRC", value_parser = OsStringValueParser::new().try_map(Location::parse))]
+    /// Local directory or shoal://REMOTE to read
+    #[arg(value_name = "SRC", value_parser = OsStringValueParser::new().try_map(Location::parse_source))]
     pub(crate) source: Location,
-    /// Local directory or shoal://BUCKET/PREFIX to update
+    /// Local directory or shoal://REMOTE to update
     #[arg(value_name = "DST", value_parser = OsStringValueParser::new().try_map(Location::parse))]
     pub(crate) destination: Location,
     /// Copy changes, renames and deletions in both directions. A conflict keeps both files
@@ -66,9 +68,6 @@ pub(crate) struct SyncArgs {
     /// Receive at most this many bytes per second
     #[arg(long, value_name = "RATE", value_parser = rate)]
     pub(crate) limit_download: Option<u64>,
-    /// Whether the destination belongs to one directory on one computer.
-    #[arg(skip)]
-    pub(crate) is_backup: bool,
     #[command(flatten)]
     pub(crate) continuous: super::sync_watch::ContinuousArgs,
 }
@@ -79,6 +78,25 @@ impl SyncArgs {
         (matches!(self.source, Location::Local(_)) || self.from_profile.is_some())
             && (matches!(self.destination, Location::Local(_)) || self.to_profile.is_some())
     }
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct CheckArgs {
+    /// Local directory or shoal://REMOTE
+    #[arg(value_name = "A", value_parser = OsStringValueParser::new().try_map(Location::parse_source))]
+    pub(crate) a: Location,
+    /// Local directory or shoal://REMOTE to compare it with
+    #[arg(value_name = "B", value_parser = OsStringValueParser::new().try_map(Location::parse_source))]
+    pub(crate) b: Location,
+    /// Ignore matching paths on both sides, such as '*.tmp' or /build/ (repeatable)
+    #[arg(long, value_name = "GLOB")]
+    pub(crate) exclude: Vec<Pattern>,
+    /// Ignore files and folders whose names start with a dot
+    #[arg(long)]
+    pub(crate) no_hidden: bool,
+    /// Profile for a remote B, if that is in another cluster
+    #[arg(long, value_name = "NAME")]
+    pub(crate) to_profile: Option<String>,
 }
 
 /// Parses a bandwidth limit, in bytes per second.
@@ -95,12 +113,21 @@ pub(crate) fn rate(text: &str) -> Result<u64, String> {
 #[derive(Clone, Debug)]
 pub(crate) enum Location {
     Local(PathBuf),
-    Remote(BucketPrefix),
+    Remote(RemotePath),
     /// A bare `shoal://`. An unset variable also produces it, so it needs `--all-buckets`.
     Cluster,
 }
 
 impl Location {
+    /// Also takes `NAME:BUCKET` and `CID/PATH` without the scheme, unless that is an existing local path.
+    fn parse_source(argument: OsString) -> Result<Self, String> {
+        let is_absent = Path::new(&argument).try_exists().is_ok_and(|exists| !exists);
+        match argument.to_str().and_then(|text| text.parse().ok()) {
+            Some(path) if is_absent && paths::is_foreign(&path) => Ok(Self::Remote(path)),
+            Some(_) | None => Self::parse(argument),
+        }
+    }
+
     fn parse(argument: OsString) -> Result<Self, String> {
         let text = argument.to_string_lossy();
         if text == SCHEME {
@@ -110,7 +137,7 @@ impl Location {
             return argument.to_str().ok_or("the prefix is not UTF-8")?.parse().map(Self::Remote);
         }
         if text.is_empty() || text.contains("://") {
-            return Err("expected a local directory or shoal://BUCKET/PREFIX".to_owned());
+            return Err("expected a local directory or shoal://REMOTE".to_owned());
         }
         Ok(Self::Local(argument.into()))
     }

@@ -1,13 +1,13 @@
 //! The arguments of `shoal unreadable`.
 
 use clap::Args;
-use cli_base::target::BucketPrefix;
+use cli_base::target::RemotePath;
 
 #[derive(Debug, Args)]
 pub(crate) struct Unreadable {
-    /// Only this bucket or file [default: all that you can search]
-    #[arg(value_name = "BUCKET[/KEY]")]
-    pub(crate) target: Option<BucketPrefix>,
+    /// Only this folder or file [default: all that you can search]
+    #[arg(value_name = "REMOTE")]
+    pub(crate) target: Option<RemotePath>,
     /// Read those files again that seemed damaged, or whose parser crashed or ran out of time or memory
     #[arg(long)]
     pub(crate) retry: bool,

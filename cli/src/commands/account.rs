@@ -4,9 +4,10 @@ use cli_base::failure::Failure;
 use cli_base::target::segment;
 use cli_base::{address, output};
 use cli_client::endpoint::Endpoints;
+use cli_client::home::whoami;
 use cli_client::listing::Pages;
 use cli_client::request::ApiRequest;
-use protocol_api::{Account, BrowserSession, BrowserSessions, SecretText, SetPassword, User};
+use protocol_api::{Account, BrowserSession, BrowserSessions, SecretText, SetPassword};
 use protocol_base::Fault;
 use reqwest::Method;
 use serde_json::json;
@@ -54,10 +55,6 @@ pub(super) async fn run(
             invitation::create(endpoints, name, *expires, json).await
         }
     }
-}
-
-pub(super) async fn whoami(endpoints: &Endpoints) -> Result<User, Fault> {
-    ApiRequest::get("whoami", "identify the current user").send(endpoints).await
 }
 
 async fn read(endpoints: &Endpoints, name: &str) -> Result<Account, Fault> {

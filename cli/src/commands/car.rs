@@ -4,43 +4,42 @@ use std::path::Path;
 
 use cli_base::failure::Failure;
 use cli_base::output;
-use cli_base::target::Target;
+use cli_base::target::RemotePath;
 use cli_client::endpoint::Endpoints;
 use cli_transfer::download::car_export::CarExport;
-use cli_transfer::download::target::FileTarget;
+use cli_transfer::download::target::{FileTarget, is_stdout};
 use cli_transfer::upload::car_import;
 use protocol_base::cid::VersionedCid;
 use protocol_base::dag::Content;
 use protocol_base::{Fault, Kind};
 use serde_json::json;
 
-use super::download::{is_stdout, origin, resolve};
 use crate::args::CarCommand;
+use crate::paths::{Prefer, Resolver};
 use crate::render::ObjectRow;
 
 pub(crate) async fn run(
-    endpoints: &Endpoints,
+    paths: &Resolver<'_>,
     command: &CarCommand,
     json: bool,
 ) -> Result<(), Failure> {
     match command {
         CarCommand::Export { target, output, version, force } => {
-            export(endpoints, (target, version.as_deref()), output, *force, json).await
+            export(paths, (target, version.as_deref()), output, *force, json).await
         }
-        CarCommand::Import { path } => import(endpoints, path, json).await,
+        CarCommand::Import { path } => import(paths.endpoints, path, json).await,
     }
 }
 
 async fn export(
-    endpoints: &Endpoints,
-    (text, version): (&str, Option<&str>),
+    paths: &Resolver<'_>,
+    (text, version): (&RemotePath, Option<&str>),
     path: &Path,
     force: bool,
     json: bool,
 ) -> Result<(), Failure> {
     let invalid =
-        |reason: &str| Fault::new(Kind::Invalid, format!("cannot export {text:?}: {reason}"));
-    let target: Target = text.parse().map_err(|reason: String| invalid(&reason))?;
+        |reason: &str| Fault::new(Kind::Invalid, format!("cannot export {text}: {reason}"));
     let file = if !is_stdout(path) {
         Some(FileTarget::at(path, true, force)?)
     } else if json {
@@ -50,10 +49,10 @@ async fn export(
     } else {
         None
     };
-    let (cid, object) = resolve(endpoints, &target, version).await?;
-    let origin = origin(&target, object.as_ref().and_then(|object| object.version.as_deref()));
-    let root: VersionedCid = text.parse().unwrap_or(cid.into());
-    let export = CarExport { endpoints, origin, root };
+    let endpoints = paths.endpoints;
+    let (node, _) = paths.find(text, Prefer::file_at(version)).await?.open(endpoints).await?;
+    let root: VersionedCid = text.text().parse().unwrap_or(node.cid.into());
+    let export = CarExport { endpoints, origin: node.origin(), root };
     let Some(file) = file else { return export.write_to_stdout().await };
     let bytes = export.save(path, file, force).await?;
     let (cid, path) = (root.to_string(), path.display().to_string());

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cli_base::failure::Failure;
 use cli_base::output;
-use cli_base::target::{Name, Target};
+use cli_base::target::{Name, RemotePath};
 use cli_client::endpoint::{Endpoints, Routing};
 use cli_client::request::ApiRequest;
 use cli_client::response::body;
@@ -14,14 +14,24 @@ use protocol_base::{Fault, Kind};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
+use crate::paths::{Resolver, Use, is_foreign};
+
 /// How long a command waits for the state of indexing before it prints its output without it.
 const STATE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Prints the text of a document.
-pub(super) async fn cat(endpoints: &Endpoints, target: &Target, json: bool) -> Result<(), Failure> {
-    let Target::Name(name) = target else {
-        return Err(Fault::new(Kind::Invalid, "--text needs BUCKET/KEY, not a CID").into());
-    };
+pub(super) async fn cat(
+    paths: &Resolver<'_>,
+    path: &RemotePath,
+    json: bool,
+) -> Result<(), Failure> {
+    let endpoints = paths.endpoints;
+    if is_foreign(path) {
+        return Err(
+            Fault::new(Kind::Invalid, "--text needs the name of a file in this cluster").into()
+        );
+    }
+    let name = paths.file(path, Use::Read).await?;
     let request = ApiRequest::get(name.path("text"), format!("read the text of {name}"));
     let (bytes, is_truncated) = endpoints
         .with_failover(Routing::InOrder, async |peer| {

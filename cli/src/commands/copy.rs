@@ -1,70 +1,128 @@
-//! `shoal cp` and `shoal mv`, for one object or a folder. No content is transferred.
+//! `shoal cp` and `shoal mv`, for one object or a folder. Within the cluster, no content is transferred.
 
-use std::path::Path;
+use std::cell::RefCell;
 
 use cli_base::failure::Failure;
 use cli_base::output;
-use cli_base::target::{BucketPrefix, Destination, Name};
+use cli_base::target::{BucketPrefix, Name, RemotePath};
 use cli_client::endpoint::Endpoints;
+use cli_client::metadata::cid_of;
 use cli_client::metadata::read_object;
 use cli_client::moves::{follow_folder, move_request};
+use cli_client::origin::Origin;
 use cli_client::request::{ApiRequest, Preconditions};
+use cli_sync::one_way::copy_content;
 use cli_transfer::filter::Filter;
 use cli_transfer::remote::Folder;
 use cli_transfer::report::Report;
+use cli_transfer::tree::TreeEntry;
+use cli_transfer::walk::Dag;
 use futures::stream::{self, StreamExt};
 use protocol_api::{Object, ObjectOp};
 use protocol_base::{Fault, Kind};
 
-use crate::args::parse::usage_fault;
 use crate::args::{Copy, Move};
-use crate::commands::path_advice;
+use crate::commands::suggest;
+use crate::commands::vacated;
+use crate::paths::{
+    Found, Place, Prefer, Resolver, Use, folder_fault, is_folder, name_of, presence,
+};
 use crate::render::totals::Totals;
 use crate::render::{self, ObjectRow};
 
 /// Concurrent requests. Each waits for a metadata commit.
 const REQUESTS_IN_FLIGHT: usize = 16;
 
-pub(crate) async fn copy(endpoints: &Endpoints, args: &Copy, json: bool) -> Result<(), Failure> {
-    let Copy { from, to, conditions, recursive, .. } = args;
+pub(crate) async fn copy(paths: &Resolver<'_>, args: &Copy, json: bool) -> Result<(), Failure> {
+    let Copy { from: path, recursive, .. } = args;
     let tags = args.tags.iter().map(|tag| (tag.name.clone(), tag.value.clone()));
     let op = &|from: &Name| ObjectOp::Copy {
         from: from.source(args.version.as_deref()),
         tags: (!args.tags.is_empty()).then(|| tags.clone().collect()),
         content_type: args.content_type.clone(),
     };
-    Operation { endpoints, verb: "copy", from, to, conditions: conditions.into(), op }
-        .run(*recursive, json)
-        .await
-}
-
-pub(crate) async fn rename(endpoints: &Endpoints, args: &Move, json: bool) -> Result<(), Failure> {
-    let Move { from, to, conditions, recursive } = args;
-    let op = &|from: &Name| ObjectOp::Move { from: from.source(None) };
-    Operation { endpoints, verb: "move", from, to, conditions: conditions.into(), op }
-        .run(*recursive, json)
-        .await
-}
-
-/// Returns the source of a recursive copy or move, and the path that it gets.
-pub(super) fn old_and_new_path(
-    from: &str,
-    to: &str,
-) -> Result<(BucketPrefix, BucketPrefix), String> {
-    let (from, mut to): (BucketPrefix, BucketPrefix) = (from.parse()?, to.parse()?);
-    if let Some(last) = from.exact_and_folder()?.0.as_ref().and_then(Name::file_name)
-        && (to.prefix.is_empty() || to.prefix.ends_with('/'))
-    {
-        to.prefix.push_str(last);
+    let place = paths.place(path, Use::Read).await?;
+    let prefer = if *recursive { Prefer::Folder } else { Prefer::file_at(args.version.as_deref()) };
+    let source = paths.find_at(&place, prefer).await?;
+    if matches!(source, Found::Folder(_)) && !recursive {
+        return Err(is_folder(&source.location()).into());
     }
-    Ok((from, to))
+    let is_foreign = matches!(place, Place::Published(_)) || matches!(source, Found::Node(..));
+    let from = if is_foreign { source.location() } else { paths.stored(path, Use::Read).await? };
+    let is_tree_as_folder = is_foreign && *recursive && source.is_tree();
+    let is_folder = is_tree_as_folder || matches!(source, Found::Folder(_));
+    let (to, conditions) =
+        destination(paths, (path, &from), &args.to, is_folder, (&args.conditions).into()).await?;
+    let operation = Operation {
+        endpoints: paths.endpoints,
+        verb: "copy",
+        from: &from,
+        to: &to,
+        conditions,
+        op,
+    };
+    match is_foreign {
+        true => Box::pin(operation.copy_foreign(&source, is_folder, json)).await,
+        false => operation.run(*recursive, json).await,
+    }
+}
+
+pub(crate) async fn rename(paths: &Resolver<'_>, args: &Move, json: bool) -> Result<(), Failure> {
+    let (endpoints, from) = (paths.endpoints, &paths.stored(&args.from, Use::Remove).await?);
+    let is_folder =
+        args.recursive && (from.is_folder() || presence::is_folder(endpoints, from).await?);
+    if !args.recursive && from.is_folder() {
+        return Err(folder_fault(from, suggest::recursive()).into());
+    } else if !is_folder {
+        paths.expect(from);
+    }
+    let (to, conditions) =
+        destination(paths, (&args.from, from), &args.to, is_folder, (&args.conditions).into())
+            .await?;
+    let op = &|from: &Name| ObjectOp::Move { from: from.source(None) };
+    let operation = Operation { endpoints, verb: "move", from, to: &to, conditions, op };
+    vacated::report_move(
+        endpoints,
+        [from, &to],
+        args.recursive,
+        Box::pin(operation.run(args.recursive, json)),
+    )
+    .await
+}
+
+/// Returns the path that the source gets, and the conditions for writing there.
+///
+/// In a folder, the source keeps the name by which the user knows it. A bucket, and a folder with a
+/// final slash, stand for their contents.
+async fn destination(
+    paths: &Resolver<'_>,
+    (typed, from): (&RemotePath, &BucketPrefix),
+    to: &RemotePath,
+    is_folder: bool,
+    mut conditions: Preconditions,
+) -> Result<(BucketPrefix, Preconditions), Fault> {
+    let mut location =
+        paths.stored(to, if is_folder { Use::WriteFolder } else { Use::WriteFile }).await?;
+    if !is_folder && !location.is_folder() {
+        location = paths.with_slash_if_folder(location).await?;
+        // The user may not have known that the name is a folder's, so nothing in it is replaced.
+        if location.is_folder() && conditions.is_empty() {
+            conditions = Preconditions::absent();
+        }
+    }
+    let name = typed.text().rsplit('/').next().unwrap_or_default();
+    if location.is_folder() && !(is_folder && (name.is_empty() || from.prefix.is_empty())) {
+        location.prefix =
+            location.join(name).map_err(|reason| Fault::new(Kind::Invalid, reason))?.key;
+    }
+    Ok((location, conditions))
 }
 
 struct Operation<'a> {
     endpoints: &'a Endpoints,
     verb: &'static str,
-    from: &'a str,
-    to: &'a str,
+    from: &'a BucketPrefix,
+    to: &'a BucketPrefix,
     conditions: Preconditions,
     op: &'a dyn Fn(&Name) -> ObjectOp,
 }
@@ -74,12 +132,13 @@ impl Operation<'_> {
         let endpoints = self.endpoints;
         let totals = Totals::to(if self.verb == "move" { "Moved" } else { "Copied" });
         if !recursive {
-            let (from, to) = self
-                .names()
-                .map_err(|reason| usage_fault(&self.fault(Kind::Invalid, &reason).detail))?;
-            render::object(self.request(&from, &to).send(endpoints).await?, totals, json)?;
-            path_advice::check_destination(endpoints, &to, Path::new(&from.key)).await;
-            return Ok(());
+            // The source is named only in the body, so it can have a key that no URL can.
+            let from = Name { bucket: self.from.bucket.clone(), key: self.from.prefix.clone() };
+            return render::object(
+                self.request(&from, &name_of(self.to)?).send(endpoints).await?,
+                totals,
+                json,
+            );
         }
         let (folder, plan) = &self.plan().await?;
         let (report, mut rows) = (&Report::new(true), Vec::new());
@@ -120,8 +179,7 @@ impl Operation<'_> {
 
     /// Makes the shares and links of a moved folder follow it. Those of a whole bucket stay.
     async fn move_shares(&self, to: &BucketPrefix) {
-        let Ok(source) = self.from.parse().map(Folder::new) else { return };
-        let from = source.location();
+        let from = &self.from.to_folder();
         if from.prefix.is_empty() {
             return;
         }
@@ -141,17 +199,61 @@ impl Operation<'_> {
         Fault::new(kind, format!("cannot {} {} to {}: {reason}", self.verb, self.from, self.to))
     }
 
-    /// Returns the source and destination of a single object.
-    fn names(&self) -> Result<(Name, Name), String> {
-        let from = Name::parse_for_body(self.from)
-            .map_err(|reason| format!("{reason}; use -r for a folder"))?;
-        let to = match self.to.parse()? {
-            Destination::Name(name) => name,
-            Destination::Prefix(location) => location.join(from.file_name().ok_or(
-                "the key does not end in a file name; write out the new name, or use -r for a folder",
-            )?)?,
+    /// Copies from a tree or another cluster, whose content this cluster may lack or hold under no name.
+    async fn copy_foreign(
+        &self,
+        source: &Found,
+        is_folder: bool,
+        json: bool,
+    ) -> Result<(), Failure> {
+        let (endpoints, totals) = (self.endpoints, Totals::to("Copied"));
+        let copy = async |origin: Origin<'_>, mut object: Object, name: &Name| {
+            let root = cid_of(name, &object)?;
+            if let ObjectOp::Copy { tags, content_type, .. } = (self.op)(name) {
+                object.tags = tags.unwrap_or(object.tags);
+                object.content_type = content_type.unwrap_or(object.content_type);
+            }
+            Box::pin(copy_content(Dag { endpoints, origin, root }, &object, name, &self.conditions))
+                .await
         };
-        Ok((from, to))
+        if !is_folder {
+            let (node, block) = source.open(endpoints).await?;
+            let TreeEntry { object, inside } = node.as_object(&block, &self.from.prefix)?;
+            let object = source.object().cloned().unwrap_or(object);
+            return render::object(
+                copy(Origin::Inside(&inside), object, &name_of(self.to)?).await?,
+                totals,
+                json,
+            );
+        }
+        let folder = source
+            .to_folder(endpoints)
+            .await?
+            .ok_or_else(|| self.fault(Kind::Invalid, "it is not a folder"))?;
+        let (report, rows) = (&Report::new(true), RefCell::new(Vec::new()));
+        folder.check_complete().unwrap_or_else(|fault| report.fail(fault));
+        let listed =
+            folder.list_as(endpoints, &Filter::default(), false, |_, object| Ok(object)).await?;
+        let copy_one = async |(key, object): (String, Object)| {
+            let origin =
+                folder.tree_entry(&key).map_or(Origin::Cid, |it| Origin::Inside(&it.inside));
+            let object = copy(origin, object, &Folder::new(self.to.clone()).name(&key)?).await?;
+            match json {
+                true => rows.borrow_mut().push(ObjectRow::of(object)),
+                false => {
+                    render::line_or_total(&object, &totals).iter().for_each(|it| report.line(it))
+                }
+            }
+            Ok(())
+        };
+        report
+            .for_each(
+                listed.into_iter().flatten().filter(|(key, _)| !key.is_empty()),
+                REQUESTS_IN_FLIGHT,
+                copy_one,
+            )
+            .await;
+        report.status().and(if json { output::json(&rows) } else { Ok(()) })
     }
 
     /// Returns the destination folder and each source with its destination and version.
@@ -160,7 +262,7 @@ impl Operation<'_> {
         if self.conditions.names_one_version() {
             return Err(invalid("with -r, a precondition must be `*`".to_owned()));
         }
-        let (from, to) = old_and_new_path(self.from, self.to).map_err(invalid)?;
+        let (from, to) = (self.from.clone(), self.to);
         let (exact, _) = from.exact_and_folder().map_err(invalid)?;
         let (source, destination) = (Folder::new(from), Folder::new(to.clone()));
         if source.contains(&destination) {

@@ -9,31 +9,30 @@ use std::path::{Path, PathBuf, is_separator};
 use bytes::Bytes;
 use cli_base::failure::{Failure, io_fault, stdout_failure};
 use cli_base::output::{self, Progress};
-use cli_base::target::{BucketPrefix, Target, split_cluster};
+use cli_base::target::{BucketPrefix, RemotePath, split_cluster};
 use cli_base::value::Range;
 use cli_base::{human, platform};
-use cli_client::catalog;
 use cli_client::endpoint::Endpoints;
-use cli_client::metadata::{cid_of, read_downloadable};
+use cli_client::metadata::cid_of;
 use cli_client::origin::Origin;
 use cli_sync::one_way::{SyncContext, SyncOptions, pull};
 use cli_transfer::dag::dag_fault;
 use cli_transfer::download::fetch::{DownloadSize, Fetch, FetchError};
-use cli_transfer::download::target::FileTarget;
+use cli_transfer::download::target::{FileTarget, is_stdout};
 use cli_transfer::download::tree;
 use cli_transfer::filter::Filter;
 use cli_transfer::jobs::Jobs;
 use cli_transfer::preserve::Restoration;
 use cli_transfer::remote::Folder;
 use cli_transfer::report::Report;
-use protocol_api::{FileAttributes, Object};
+use protocol_api::FileAttributes;
 use protocol_base::dag::{ByteRange, Content};
 use protocol_base::{Cid, Fault, Kind};
 
 use crate::args::parse::usage_fault;
 use crate::args::{Cat, Download};
-use crate::commands::place::{self, Place};
-use crate::commands::{import, object};
+use crate::commands::import;
+use crate::paths::{Found, Place, Prefer, Resolver, Use, folder_fault, is_foreign, name_of};
 use crate::render::ObjectRow;
 
 /// Concurrent files from another cluster. The gateway combines their requests, so that small files
@@ -47,66 +46,56 @@ const PRESERVE_NEEDS: &str =
 ///
 /// # Errors
 /// [`Kind::Conflict`], before any transfer, if the target exists. Otherwise a fetch or write error.
-pub(crate) async fn run(endpoints: &Endpoints, args: &Download, json: bool) -> Result<(), Failure> {
-    let invalid =
-        |reason: String| usage_fault(&format!("cannot download {:?}: {reason}", args.target));
-    let is_other_cluster =
-        args.target.parse::<BucketPrefix>().is_ok_and(|it| split_cluster(&it.bucket).is_some());
-    if args.preserve && is_other_cluster {
-        let reason = "other clusters publish no modes or times for --preserve";
-        return Err(invalid(reason.to_owned()).into());
+pub(crate) async fn run(paths: &Resolver<'_>, args: &Download, json: bool) -> Result<(), Failure> {
+    let endpoints = paths.endpoints;
+    let invalid = |reason: &str| usage_fault(&format!("cannot download {}: {reason}", args.target));
+    if args.preserve && is_foreign(&args.target) {
+        return Err(invalid("other clusters and CIDs have no modes or times for --preserve").into());
     }
-    let source = args.target.parse::<Target>();
-    if args.takes_folder() && !matches!(source, Ok(Target::Content(_))) {
-        let location = args.target.parse().map_err(invalid)?;
-        if args.recursive || Box::pin(place::resolve(endpoints, &location)).await? == Place::Folder
-        {
-            return folder(endpoints, location, args, json).await;
-        }
-    }
-    let source = &source.map_err(invalid)?;
     if let Some(name) = &args.import {
-        catalog::check_local(&name.bucket)?;
-        let source = match is_other_cluster {
-            true => Target::Content(resolve(endpoints, source, None).await?.0),
-            false => source.clone(),
-        };
-        return import::run(endpoints, &source, name, json).await;
+        return Box::pin(import(paths, &args.target, name, json)).await;
     }
     // The trailing separator marks a directory, even one that does not exist yet.
     let directory = args.to.as_ref().map(|directory| directory.join(""));
-    let output = args.output.as_deref().or(directory.as_deref());
+    let output = args.output().or(directory.as_deref());
     if output.is_some_and(is_stdout) {
         if args.preserve {
-            return Err(invalid(PRESERVE_NEEDS.to_owned()).into());
+            return Err(invalid(PRESERVE_NEEDS).into());
         }
-        return to_stdout(endpoints, (source, args.version.as_deref()), args.range, json).await;
+        return to_stdout(paths, (&args.target, args.version.as_deref()), args.range, json).await;
     }
+    let prefer =
+        if args.recursive { Prefer::Folder } else { Prefer::file_at(args.version.as_deref()) };
+    let source = &match paths.find(&args.target, prefer).await? {
+        Found::Folder(found) if args.range.is_some() => {
+            return Err(folder_fault(found.location(), None).into());
+        }
+        Found::Folder(found) => return Box::pin(folder(endpoints, &found, args, json)).await,
+        source => source,
+    };
     let file_path = output.filter(|path| !path.is_dir() && !has_directory_syntax(path));
     let mut target = match file_path {
         Some(path) => path.to_owned(),
-        None => output.unwrap_or(Path::new("")).join(default_name(source)?),
+        None => output.unwrap_or(Path::new("")).join(default_name(&source.location())?),
     };
     let file_target = FileTarget::at(&target, file_path.is_some(), args.force)?;
-    let (cid, object) = resolve(endpoints, source, args.version.as_deref()).await?;
+    let (node, root) = source.open(endpoints).await?;
+    let (origin, cid, object) = (node.origin(), node.cid, source.object().cloned());
     if let Some(directory) = &directory {
         let created = tokio::fs::create_dir_all(directory).await;
         created.map_err(|error| io_fault("cannot create", directory, &error))?;
     }
-    let version = object.as_ref().and_then(|object| object.version.clone());
-    let origin = origin(source, version.as_deref());
-    let root = endpoints.block(origin, cid).await?;
     let content = Content::of_root(cid, &root).map_err(|error| dag_fault(cid, &error))?;
     let stored = object.as_ref().map(|it| FileAttributes::parse(&it.metadata)).unwrap_or_default();
     let attributes = Restoration { stored, is_exact: args.preserve };
     match (source, &content, &file_target) {
         _ if !args.preserve => {}
-        (Target::Name(name), Content::File { .. }, FileTarget::Regular(_)) => {
+        (Found::Object(name, _), Content::File { .. }, FileTarget::Regular(_)) => {
             if stored == FileAttributes::default() {
                 output::warning(&format!("{name} has no recorded mode or time"));
             }
         }
-        _ => return Err(invalid(PRESERVE_NEEDS.to_owned()).into()),
+        _ => return Err(invalid(PRESERVE_NEEDS).into()),
     }
     let row = |kind, size| match object {
         Some(object) => ObjectRow { kind: Some(kind), ..ObjectRow::of(object) },
@@ -163,68 +152,50 @@ fn sentence(files: &str, bytes: u64, path: &Path) -> String {
 ///
 /// # Errors
 /// A fetch or write error, or [`Failure::OutputClosed`] if the pipe is closed.
-pub(crate) async fn cat(endpoints: &Endpoints, args: &Cat, json: bool) -> Result<(), Failure> {
-    let version = args.version.as_deref();
-    to_stdout(endpoints, (&args.target, version), args.range, json).await
+pub(crate) async fn cat(paths: &Resolver<'_>, args: &Cat, json: bool) -> Result<(), Failure> {
+    to_stdout(paths, (&args.target, args.version.as_deref()), args.range, json).await
 }
 
-/// Resolves a target to its CID and, if it is an object, its metadata.
-///
-/// # Errors
-/// [`Kind::NotFound`] if the object is missing or deleted, [`Kind::Conflict`] if it has a
-/// customer key, or [`Kind::Invalid`] if a CID is given with a version.
-pub(super) async fn resolve(
-    endpoints: &Endpoints,
-    target: &Target,
-    version: Option<&str>,
-) -> Result<(Cid, Option<Object>), Fault> {
-    match target {
-        Target::Name(name) => {
-            let object = match (split_cluster(&name.bucket), version) {
-                (None, _) => read_downloadable(endpoints, name, version).await?,
-                (Some(_), None) => catalog::read_object(endpoints, name).await?,
-                (Some(_), Some(_)) => {
-                    let detail =
-                        "another cluster publishes only current versions; remove --version";
-                    return Err(Fault::new(Kind::Invalid, detail));
-                }
-            };
-            Ok((cid_of(name, &object)?, Some(object)))
-        }
-        Target::Content(cid) => {
-            object::reject_version(*cid, version)?;
-            Ok((*cid, None))
-        }
-    }
-}
-
-pub(super) const fn origin<'a>(target: &'a Target, version: Option<&'a str>) -> Origin<'a> {
-    match target {
-        Target::Name(name) => Origin::Object(name, version),
-        Target::Content(_) => Origin::Cid,
-    }
-}
-
-/// Returns the default output file name.
-fn default_name(target: &Target) -> Result<PathBuf, Fault> {
-    let name = match target {
-        Target::Content(cid) => return Ok(PathBuf::from(cid.to_string())),
-        Target::Name(name) => name,
-    };
-    let file_name = name.file_name().ok_or_else(|| {
-        let detail =
-            format!("{name} does not end in a file name; name one with -o, or use -r for a folder");
+async fn import(
+    paths: &Resolver<'_>,
+    from: &RemotePath,
+    to: &RemotePath,
+    json: bool,
+) -> Result<(), Failure> {
+    let refusal = || {
+        let detail = format!(
+            "cannot import {from}: --import takes a CID or another cluster's file; use `shoal cp`"
+        );
         Fault::new(Kind::Invalid, detail)
+    };
+    let cid = match paths.place(from, Use::Read).await? {
+        Place::Content(cid, inside) if inside.is_empty() => cid,
+        place @ Place::Published(_) => match paths.find_at(&place, Prefer::File).await? {
+            Found::Object(name, object) => cid_of(&name, &object)?,
+            Found::Node(..) | Found::Folder(_) => return Err(refusal().into()),
+        },
+        Place::Content(..) | Place::Stored(_) | Place::Shared(_) => return Err(refusal().into()),
+    };
+    let name = name_of(&paths.stored(to, Use::WriteFile).await?)?;
+    import::run(paths.endpoints, cid, &name, json).await
+}
+
+/// Returns the last part of a path, for the file or directory that receives it.
+fn default_name(location: &BucketPrefix) -> Result<PathBuf, Fault> {
+    let bucket = split_cluster(&location.bucket).map_or(&*location.bucket, |(_, bucket)| bucket);
+    let last = location.prefix.rsplit('/').find(|part| !part.is_empty()).unwrap_or(bucket);
+    platform::check_download_path(last).map_err(|reason| {
+        Fault::new(
+            Kind::Invalid,
+            format!("cannot download {location}: {reason}; name the output with -o"),
+        )
     })?;
-    platform::check_download_path(file_name).map_err(|reason| {
-        Fault::new(Kind::Invalid, format!("cannot download {name}: {reason}; name a file with -o"))
-    })?;
-    Ok(PathBuf::from(file_name))
+    Ok(PathBuf::from(last))
 }
 
 async fn to_stdout(
-    endpoints: &Endpoints,
-    (target, version): (&Target, Option<&str>),
+    paths: &Resolver<'_>,
+    (path, version): (&RemotePath, Option<&str>),
     range: Option<Range>,
     json: bool,
 ) -> Result<(), Failure> {
@@ -232,9 +203,12 @@ async fn to_stdout(
         let detail = "no JSON can be printed when the content goes to standard output; use `shoal download -o PATH --json`";
         return Err(Fault::new(Kind::Invalid, detail).into());
     }
-    let (cid, object) = resolve(endpoints, target, version).await?;
-    let origin = origin(target, object.as_ref().and_then(|object| object.version.as_deref()));
-    let root = endpoints.block(origin, cid).await?;
+    let endpoints = paths.endpoints;
+    let (node, root) = match paths.find(path, Prefer::file_at(version)).await? {
+        Found::Folder(folder) => return Err(folder_fault(folder.location(), None).into()),
+        found => found.open(endpoints).await?,
+    };
+    let (origin, cid) = (node.origin(), node.cid);
     let content = Content::of_root(cid, &root).map_err(|error| dag_fault(cid, &error))?;
     let Content::File { size } = content else {
         return Err(is_directory(cid, "download it to a path with -o").into());
@@ -280,39 +254,21 @@ async fn to_file(
 /// Downloads every object below a prefix.
 async fn folder(
     endpoints: &Endpoints,
-    location: BucketPrefix,
+    folder: &Folder,
     args: &Download,
     json: bool,
 ) -> Result<(), Failure> {
     let report = &Report::new(true);
-    let (bucket, jobs) = match split_cluster(&location.bucket) {
-        None => (location.bucket.as_str(), Jobs::default()),
-        Some((cluster, bucket)) => {
-            let page = catalog::probe(endpoints, &location).await?;
-            if !page.complete {
-                let detail = format!(
-                    "the list of files in {location} may be incomplete; run the same command again later"
-                );
-                report.fail(Fault::new(Kind::Unavailable, detail));
-            } else if page.listing.objects.is_empty() {
-                let detail =
-                    format!("{location} is not a published folder; see `shoal ls {cluster}:`");
-                return Err(Fault::new(Kind::NotFound, detail).into());
-            }
-            (bucket, Jobs::at_most(OTHER_CLUSTER_JOBS))
-        }
-    };
-    let last = location.prefix.rsplit('/').find(|part| !part.is_empty()).unwrap_or(bucket);
-    let parent = args.to.as_deref().unwrap_or(Path::new(""));
-    let default = platform::check_download_path(last).is_ok().then(|| parent.join(last));
-    let Some(directory) = &args.output.clone().or(default).filter(|path| !is_stdout(path)) else {
-        let detail = format!("cannot download {location}: name a directory with -o");
-        return Err(Fault::new(Kind::Invalid, detail).into());
+    let jobs =
+        if folder.is_foreign() { Jobs::at_most(OTHER_CLUSTER_JOBS) } else { Jobs::default() };
+    let directory = &match args.output() {
+        Some(output) => output.to_owned(),
+        None => args.to.as_deref().unwrap_or(Path::new("")).join(default_name(folder.location())?),
     };
     let sync = SyncContext {
         endpoints,
         directory,
-        folder: &Folder::new(location),
+        folder,
         preserve: args.preserve,
         options: SyncOptions {
             filter: &Filter::default(),
@@ -336,10 +292,6 @@ async fn folder(
         line += &format!(", which already had {}", human::count(unchanged, "file"));
     }
     output::line(&line)
-}
-
-pub(super) fn is_stdout(path: &Path) -> bool {
-    matches!(path.to_str(), Some("-" | "/dev/stdout" | "/dev/fd/1" | "/proc/self/fd/1"))
 }
 
 /// Whether the syntax alone denotes a directory, as in `out/` or `.`.

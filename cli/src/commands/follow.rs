@@ -2,23 +2,23 @@
 
 use cli_base::failure::Failure;
 use cli_base::output::{self, bytes_text};
-use cli_base::target::{BucketPrefix, segment, split_cluster};
+use cli_base::target::{RemotePath, segment, split_cluster};
 use cli_client::endpoint::Endpoints;
-use cli_client::home::check_spelling;
 use cli_client::request::ApiRequest;
-use cli_transfer::remote::Folder;
 use protocol_api::{AddFollow, FollowInfo, FollowList, FollowState, SetFollow};
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
 
 use crate::args::friend::FollowCommand;
+use crate::paths::{Resolver, Use};
 use crate::render::listing;
 
 pub(super) async fn run(
-    endpoints: &Endpoints,
+    paths: &Resolver<'_>,
     command: &FollowCommand,
     json: bool,
 ) -> Result<(), Failure> {
+    let endpoints = paths.endpoints;
     let request = match command {
         FollowCommand::Add { from, to, max_size, publish, audience, adopt } => {
             let origin = split_cluster(&from.bucket).filter(|(_, bucket)| !bucket.is_empty());
@@ -28,7 +28,7 @@ pub(super) async fn run(
                 );
                 return Err(Fault::new(Kind::Invalid, detail).into());
             };
-            check_spelling(endpoints, &to.bucket).await?;
+            let to = paths.lasting(to, Use::WriteFolder).await?;
             if *publish {
                 super::audience::settle(endpoints, *audience, async { Ok(()) }).await?;
             }
@@ -46,12 +46,12 @@ pub(super) async fn run(
             return if json { output::json(&list) } else { table(&list.follows) };
         }
         FollowCommand::Set { follow, max_size } => {
-            let path = path(&find(endpoints, follow).await?);
+            let path = path(&find(paths, follow).await?);
             ApiRequest::write(Method::PATCH, path, format!("change the limit of {follow}"))
                 .json(&SetFollow { max_bytes: *max_size })
         }
         FollowCommand::Confirm { follow } => {
-            let found = find(endpoints, follow).await?;
+            let found = find(paths, follow).await?;
             if found.state != FollowState::NeedsConsent {
                 let detail = format!("{follow} is not waiting for consent: {}", found.message);
                 return Err(Fault::new(Kind::Conflict, detail).into());
@@ -60,7 +60,7 @@ pub(super) async fn run(
             ApiRequest::write(Method::POST, path, format!("confirm the changes to {follow}"))
         }
         FollowCommand::Approve { follow } => {
-            let found = find(endpoints, follow).await?;
+            let found = find(paths, follow).await?;
             if found.unapproved == 0 {
                 let detail = format!("{follow} is not waiting for approval: {}", found.message);
                 return Err(Fault::new(Kind::Conflict, detail).into());
@@ -69,7 +69,7 @@ pub(super) async fn run(
             ApiRequest::write(Method::POST, path, format!("approve the files in {follow}"))
         }
         FollowCommand::Rm { follow } => {
-            let found = find(endpoints, follow).await?;
+            let found = find(paths, follow).await?;
             let FollowInfo { cluster, from, to, .. } = &found;
             let operation = format!("stop following {cluster}:{from}");
             ApiRequest::write(Method::DELETE, path(&found), operation).execute(endpoints).await?;
@@ -91,11 +91,18 @@ pub(super) async fn fetch(endpoints: &Endpoints) -> Result<FollowList, Fault> {
 }
 
 /// Finds a follow by its id, or else by its destination.
-async fn find(endpoints: &Endpoints, text: &str) -> Result<FollowInfo, Fault> {
-    let follows = fetch(endpoints).await?.follows;
-    let folder = text.parse::<BucketPrefix>().ok().map(|it| Folder::new(it).to_string());
-    let by_folder = || follows.iter().find(|it| Some(&it.to) == folder.as_ref());
-    follows.iter().find(|it| it.id == text).or_else(by_folder).cloned().ok_or_else(|| {
+async fn find(paths: &Resolver<'_>, text: &RemotePath) -> Result<FollowInfo, Fault> {
+    let follows = fetch(paths.endpoints).await?.follows;
+    if let Some(follow) = follows.iter().find(|it| it.id == text.text()) {
+        return Ok(follow.clone());
+    }
+    // The copy may have no files yet.
+    let folder = Resolver::for_run(paths.endpoints, true)
+        .stored(text, Use::MakeFolder)
+        .await?
+        .to_folder()
+        .to_string();
+    follows.into_iter().find(|it| it.to == folder).ok_or_else(|| {
         let detail =
             format!("{text} is not the ID or the copy of a followed folder; see `shoal follow ls`");
         Fault::new(Kind::NotFound, detail)

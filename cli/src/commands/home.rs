@@ -3,7 +3,7 @@
 use cli_base::failure::Failure;
 use cli_base::output;
 use cli_client::endpoint::Endpoints;
-use cli_client::home::fetch;
+use cli_client::home::{create, fetch};
 use cli_client::request::ApiRequest;
 use cli_client::shared::{is_folder, received};
 use protocol_api::{Buckets, Home, SHARED_FOLDER, Users};
@@ -14,22 +14,15 @@ const SHARES_SHOWN_MAX: usize = 5;
 const NO_HOME: &str = "you have no home; `shoal home --create` creates one";
 
 pub(super) async fn run(endpoints: &Endpoints, creates: bool, json: bool) -> Result<(), Failure> {
-    let bucket = if creates { create(endpoints).await? } else { name(endpoints).await? };
+    let bucket = if creates {
+        create(endpoints).await?
+    } else {
+        fetch(endpoints, false).await?.bucket.ok_or_else(|| Fault::new(Kind::NotFound, NO_HOME))?
+    };
     if json {
         return output::json(&Home { bucket: Some(bucket) });
     }
     output::whole_line(&output::plain(&bucket))
-}
-
-/// Returns the name of the home, after creating it if the user has none.
-pub(super) async fn create(endpoints: &Endpoints) -> Result<String, Fault> {
-    let detail = "cannot create your home: an administrator must first run `shoal cluster upgrade`";
-    fetch(endpoints, true).await?.bucket.ok_or_else(|| Fault::new(Kind::NotFound, detail))
-}
-
-/// Returns the name of the home, which is the default folder of some commands.
-pub(super) async fn name(endpoints: &Endpoints) -> Result<String, Fault> {
-    fetch(endpoints, false).await?.bucket.ok_or_else(|| Fault::new(Kind::NotFound, NO_HOME))
 }
 
 /// Creates the home of the only user of a cluster that has no bucket. Elsewhere a home would hide
@@ -49,7 +42,9 @@ pub(super) async fn print_hint(endpoints: &Endpoints) -> Result<(), Failure> {
     if output::is_terminal()
         && let Ok(Home { bucket: Some(bucket) }) = fetch(endpoints, false).await
     {
-        let hint = format!("your files are in {bucket}/, and those shared with you in Shared/");
+        let hint = format!(
+            "`shoal ls .` lists your home, {bucket}, and `shoal ls Shared` what others share"
+        );
         output::line(&output::plain(&hint))?;
         let shares = received(endpoints).await.unwrap_or_default();
         for share in shares.iter().take(SHARES_SHOWN_MAX) {

@@ -6,12 +6,12 @@
 use std::time::Duration;
 
 use cli_base::failure::Failure;
-use cli_base::target::{Name, Target};
+use cli_base::target::Name;
 use cli_client::endpoint::Endpoints;
 use cli_client::origin::Origin;
 use cli_client::request::ApiRequest;
 use protocol_api::{Imported, Object, ObjectOp, UploadBegun};
-use protocol_base::{Cid, Fault, Kind};
+use protocol_base::{Cid, Fault};
 use reqwest::Method;
 
 use crate::render;
@@ -24,23 +24,16 @@ const IMPORT_TIMEOUT: Duration = Duration::from_secs(30 * 24 * 3600);
 /// Imports content and prints the new object. On failure, the copied blocks are freed.
 ///
 /// # Errors
-/// [`Kind::NotFound`] if no known cluster has published it, or [`Kind::Invalid`] if the target is
-/// not a CID.
+/// Fails with "not found" if no known cluster has published it.
 pub(crate) async fn run(
     endpoints: &Endpoints,
-    target: &Target,
+    cid: Cid,
     name: &Name,
     json: bool,
 ) -> Result<(), Failure> {
-    let Target::Content(cid) = target else {
-        let detail = format!(
-            "cannot import {target}: --import requires a CID; use `shoal cp` within a cluster"
-        );
-        return Err(Fault::new(Kind::Invalid, detail).into());
-    };
     let begin = ApiRequest::write(Method::POST, "uploads", format!("import {cid}"));
     let response: UploadBegun = begin.send(endpoints).await?;
-    match import_and_commit(endpoints, *cid, name, &response.upload).await {
+    match import_and_commit(endpoints, cid, name, &response.upload).await {
         Ok(object) => render::object(object, Totals::to("Imported"), json),
         Err(fault) => {
             let path = format!("uploads/{}", response.upload);

@@ -4,18 +4,18 @@
 
 use cli_base::failure::Failure;
 use cli_base::output::{self, JsonRows};
-use cli_base::target::{BucketPrefix, Name, split_cluster};
-use cli_client::catalog;
+use cli_base::target::BucketPrefix;
 use cli_client::endpoint::Endpoints;
-use cli_client::home::check_spelling;
-use cli_client::listing::{Page, Pages, list_request, public_versions};
+use cli_client::listing::{Pages, list_request, public_versions};
 use cli_client::request::ApiRequest;
-use cli_client::shared::{SharedPath, is_folder, received};
+use cli_client::shared::is_folder;
 use protocol_api::{Bucket, Buckets, Listing, Object, SharedItem, Versions};
 use protocol_base::{Fault, Kind};
 
 use crate::args::{self, List};
-use crate::commands::{home, path_advice, share_people, trash_list};
+use crate::commands::trash_list::{self, Selection};
+use crate::commands::{home, share_people};
+use crate::paths::{Found, Place, Prefer, Resolver, Use};
 use crate::render::files::{FileTable, VersionTable, page_text, version_text};
 use crate::render::visibility;
 
@@ -23,50 +23,110 @@ use crate::render::visibility;
 ///
 /// # Errors
 /// The most specific error from the endpoints. Earlier pages have already been printed.
-pub(crate) async fn run(endpoints: &Endpoints, args: &List, json: bool) -> Result<(), Failure> {
-    if let Some(place) = &args.place {
-        if split_cluster(&place.bucket).is_none() {
-            Box::pin(check_spelling(endpoints, &place.bucket)).await?;
-        } else if args.deleted || args.public || args.owner.is_some() {
-            let detail = "--deleted, --public and --owner do not apply to another cluster";
-            return Err(Fault::new(Kind::Invalid, detail).into());
-        } else {
-            catalog::probe(endpoints, place).await?;
+pub(crate) async fn run(paths: &Resolver<'_>, args: &List, json: bool) -> Result<(), Failure> {
+    let endpoints = paths.endpoints;
+    let invalid = |detail: &str| Err(Fault::new(Kind::Invalid, detail).into());
+    let is_paged = args.limit.is_some() || args.after.is_some();
+    let path = match &args.place {
+        None if args.deleted && is_paged => {
+            return invalid("with --deleted, --limit and --after need a folder");
         }
-    }
-    let Some(path) = args.place.as_ref().and_then(SharedPath::of) else {
-        return list(endpoints, args, args.place.as_ref(), None, json).await;
+        None if args.deleted => return Box::pin(trash_list::own(endpoints, json)).await,
+        None => return list(endpoints, args, None, None, json).await,
+        Some(path) => path,
     };
-    let has_filter = args.deleted || args.public || args.owner.is_some() || args.after.is_some();
-    let needs_folder =
-        || Fault::new(Kind::Invalid, "these options need a shared folder, as in Shared/NAME/");
-    if path.name.is_empty() && path.relative.is_empty() {
-        if has_filter || args.recursive || args.limit.is_some() {
-            return Err(needs_folder().into());
+    if args.deleted {
+        let location = if args.prefix {
+            paths.stored(path, Use::List).await?
+        } else {
+            paths.in_trash(path).await?
+        };
+        let selection = Selection {
+            is_recursive: args.recursive,
+            is_prefix: args.prefix,
+            limit: args.limit,
+            after: args.after.clone(),
+        };
+        return Box::pin(trash_list::at(endpoints, &location, selection, json)).await;
+    }
+    let place = paths.place(path, Use::List).await?;
+    let has_filter = args.public || args.owner.is_some();
+    let (location, share) = match &place {
+        Place::Published(_) | Place::Content(..) if has_filter => {
+            return invalid("--public and --owner apply only to this cluster's files");
         }
-        return share_people::list_received(endpoints, false, json).await;
+        Place::Shared(path) if path.name.is_empty() && path.relative.is_empty() => {
+            if has_filter || is_paged || args.recursive {
+                return invalid("these options need a shared folder, as in Shared/NAME/");
+            }
+            return share_people::list_received(endpoints, false, json).await;
+        }
+        Place::Shared(path) => {
+            paths.share(path).await.map(|share| (Some(path.within(share)), Some(share)))?
+        }
+        Place::Stored(location) | Place::Published(location) => (Some(location.clone()), None),
+        Place::Content(..) => (None, None),
+    };
+    if let Some(location) = location.filter(|_| args.prefix) {
+        return list(endpoints, args, Some(&location), share, json).await;
     }
-    let shares = received(endpoints).await?;
-    let share = path.find(&shares)?;
-    if is_folder(share) {
-        return list(endpoints, args, Some(&path.within(share)), Some(share), json).await;
+    let found = paths.find_at(&place, Prefer::Folder).await.map_err(|mut fault| {
+        if fault.kind == Kind::NotFound && !path.text().ends_with('/') {
+            fault.detail += "; --prefix lists the names that start like this";
+        }
+        fault
+    })?;
+    let mut location = found.location();
+    let mut page = Listing { objects: Vec::new(), prefixes: Vec::new(), next: None };
+    let named = |key: String, object: Object| Object {
+        bucket: Some(location.bucket.clone()),
+        key: Some(key),
+        ..object
+    };
+    match &found {
+        Found::Folder(_) => return list(endpoints, args, Some(&location), share, json).await,
+        _ if found.is_tree() && !has_filter => {
+            let (node, block) = found.open(endpoints).await?;
+            let prefix = location.to_folder().prefix;
+            let listed = node.list(endpoints, block, args.recursive).await?.into_iter();
+            let mut rows = listed
+                .map(|(key, entry)| (format!("{prefix}{key}"), entry.object))
+                .filter(|(key, _)| Some(key) > args.after.as_ref());
+            let mut last = None;
+            for (key, object) in rows.by_ref().take(args.limit.map_or(usize::MAX, |it| it as usize))
+            {
+                last = Some(key.clone());
+                if key.ends_with('/') {
+                    page.prefixes.push(key)
+                } else {
+                    page.objects.push(named(key, object))
+                }
+            }
+            page.next = last.filter(|_| rows.next().is_some());
+            location.prefix = prefix;
+        }
+        Found::Object(name, object) => {
+            page.objects.push(named(name.key.clone(), (**object).clone()))
+        }
+        Found::Node(_, node, block) => {
+            page.objects.push(named(location.prefix.clone(), node.describe(block)?.object))
+        }
     }
-    if has_filter {
-        return Err(needs_folder().into());
-    }
-    // A shared file allows no listing, which would also match longer names.
-    let name = Name { bucket: share.bucket.clone(), key: share.key.clone() };
-    let info: Object = ApiRequest::object_metadata(&name, None).send(endpoints).await?;
-    let page = Listing { objects: vec![info], prefixes: Vec::new(), next: None };
+    page.objects.retain(|it| args.owner.as_ref().is_none_or(|owner| it.owner == *owner));
+    page.objects.retain(|it| !args.public || !visibility::public_labels(it).is_empty());
     if json {
         return output::json(&page);
     }
-    let page = as_shared(page, Some(share));
-    if !output::is_terminal() {
-        return output::text(&page_text(&page, true, false));
+    if let Some(after) = &page.next {
+        output::warning(&format!("more results are available; continue with --after {after:?}"));
     }
-    let mut table = FileTable::new(Some(""));
-    table.add(&page)?;
+    if !output::is_terminal() {
+        return output::text(&page_text(&as_shared(page, share), true, args.public));
+    }
+    // A shared file has its own name in `Shared`.
+    let share = share.filter(|share| !is_folder(share));
+    let mut table = FileTable::new(Some(if share.is_some() { "" } else { &location.prefix }));
+    table.add(&as_shared(page, share))?;
     table.finish()
 }
 
@@ -89,9 +149,6 @@ async fn list(
     share: Option<&SharedItem>,
     json: bool,
 ) -> Result<(), Failure> {
-    if args.deleted {
-        return Box::pin(trash_list::run(endpoints, place, args, json)).await;
-    }
     let request = match (place, &args.owner) {
         (Some(location), owner) => list_request(location, !args.recursive && !args.public)
             .parameter_if("owner", owner.as_ref()),
@@ -127,9 +184,7 @@ async fn list(
         None if is_for_person => table.add(&page),
         None => output::text(&page_text(&as_shared(page, share), has_bucket, args.public)),
     };
-    let mut is_empty = args.after.is_none();
     while let Some(mut page) = pages.next::<Listing>().await? {
-        is_empty &= page.row_count() == 0;
         page.objects.retain(|info| !args.public || !visibility::public_labels(info).is_empty());
         print(page)?;
     }
@@ -145,9 +200,6 @@ async fn list(
     }
     if is_for_person {
         table.finish()?;
-    }
-    if let Some(advice) = place.filter(|_| is_empty).and_then(path_advice::wildcard) {
-        output::warning(&advice);
     }
     match rows {
         Some(rows) => rows.close(&[("prefixes", prefixes.into()), ("next", pages.cursor())]),
@@ -249,12 +301,12 @@ fn bucket_row(info: &Bucket) -> [String; 10] {
 
 /// Lists the versions of an object. Errors as [`run()`].
 pub(crate) async fn versions(
-    endpoints: &Endpoints,
+    paths: &Resolver<'_>,
     args: &args::Versions,
     json: bool,
 ) -> Result<(), Failure> {
-    let operation = format!("list the versions of {}", args.name);
-    let request = ApiRequest::get(args.name.path("versions"), operation);
+    let (endpoints, name) = (paths.endpoints, &paths.file(&args.name, Use::Read).await?);
+    let request = ApiRequest::get(name.path("versions"), format!("list the versions of {name}"));
     let mut pages = Pages::new(endpoints, request, args.limit, args.after.clone());
     let mut rows = json.then(|| JsonRows::open("versions"));
     let (is_for_person, mut table) = (!json && output::is_terminal(), VersionTable::new());
@@ -266,7 +318,7 @@ pub(crate) async fn versions(
         }
     }
     if is_for_person {
-        table.finish(&args.name)?;
+        table.finish(name)?;
     }
     match rows {
         Some(rows) => rows.close(&[("next", pages.cursor())]),

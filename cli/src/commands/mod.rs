@@ -6,14 +6,17 @@ mod account_state;
 mod alert;
 mod audience;
 mod audit;
+mod backup;
 mod bucket;
 mod bucket_settings;
 mod ca;
 mod car;
 mod catalog;
+mod check;
 mod class;
 mod cluster;
 mod cluster_backup;
+pub(crate) mod completions;
 mod confirm;
 mod contents;
 mod copy;
@@ -28,7 +31,6 @@ mod grant;
 mod group;
 mod handover;
 mod home;
-pub(crate) mod home_advice;
 mod import;
 mod invitation;
 mod key;
@@ -42,11 +44,10 @@ mod mount;
 mod object;
 mod oidc;
 mod patch;
-mod path_advice;
-mod place;
 mod publish;
 mod queue;
 mod quota;
+mod removal;
 mod remove;
 mod repair;
 mod replace;
@@ -57,16 +58,16 @@ mod settings;
 mod setup_line;
 mod share;
 mod share_people;
-mod shared_paths;
-mod shortcut;
 mod stat;
 pub(crate) mod suggest;
 mod sync;
 mod sync_sides;
 mod top;
-mod trash;
+pub(crate) mod trash;
+mod trash_command;
 mod trash_list;
 mod unreadable;
+mod update;
 mod upload;
 mod vacated;
 mod watch;
@@ -76,53 +77,30 @@ use std::slice;
 
 use clap::CommandFactory;
 use cli_base::failure::{Failure, io_fault};
-use cli_base::output;
-use cli_client::endpoint::Endpoints;
 use cli_client::profile;
 
-use crate::args::share::ShareCommand;
 use crate::args::{Action, BucketCommand, Cli, Command, LocalCommand};
+use crate::paths::Resolver;
 
-pub(crate) async fn run(cli: &mut Cli) -> Result<(), Failure> {
-    Box::pin(home_advice::check_destination(cli.common.json)).await?;
-    match dispatch(cli).await {
-        Ok(()) => Ok(()),
-        Err(failure) => Err(Box::pin(home_advice::explain(failure)).await),
-    }
-}
-
-async fn dispatch(cli: &mut Cli) -> Result<(), Failure> {
+pub(crate) async fn run(cli: &Cli) -> Result<(), Failure> {
     let options = &cli.common;
-    match &mut cli.action {
+    match &cli.action {
         Action::Remote(command) => {
+            // These choose the endpoints of each side.
             if let Command::Sync(args) = &**command {
                 return Box::pin(sync::run(options, args)).await;
-            }
-            if let Command::Backup(args) = &**command {
-                return Box::pin(shortcut::backup(options, args)).await;
+            } else if let Command::Check(args) = &**command {
+                return Box::pin(check::run(options, args)).await;
             }
             let endpoints = profile::endpoints(&options.connection())?;
-            if let Command::Trash(subcommand) = &**command {
-                **command = Box::pin(shortcut::trash(&endpoints, subcommand)).await?;
-            }
             if let Command::Mount(args) = &**command {
                 return Box::pin(mount::run(endpoints, args, options.json)).await;
             }
-            shared_paths::resolve(&endpoints, command).await?;
-            if let (Command::Ls(args), false) = (&mut **command, options.json) {
-                Box::pin(path_advice::open_folder(&endpoints, args)).await;
+            let paths = &Resolver::new(&endpoints);
+            match Box::pin(remote(paths, command, options.json)).await {
+                Err(Failure::Error(fault)) => Err(Box::pin(paths.explain(fault)).await.into()),
+                result => result,
             }
-            if let Command::Share(ShareCommand::Create(args)) = &mut **command
-                && !options.json
-            {
-                Box::pin(path_advice::complete_folder(&endpoints, &mut args.target)).await;
-            }
-            let result = remote(&endpoints, command, options.json).await;
-            let Err(Failure::Error(fault)) = result else { return result };
-            Err(Failure::Error(match path_advice::argument(command) {
-                Some(argument) => argument.explain(&endpoints, fault).await,
-                None => fault,
-            }))
         }
         Action::Local(LocalCommand::Folder(command)) => {
             Box::pin(folder::run(options, command)).await
@@ -132,12 +110,7 @@ async fn dispatch(cli: &mut Cli) -> Result<(), Failure> {
         }
         Action::Local(LocalCommand::Logout) => Box::pin(login::logout(options)).await,
         Action::Local(LocalCommand::Profiles) => login::list(options),
-        Action::Local(LocalCommand::Completions { shell }) => {
-            // Buffered because the generator panics on a closed pipe.
-            let mut script = Vec::new();
-            clap_complete::generate(*shell, &mut Cli::command(), "shoal", &mut script);
-            output::text(&String::from_utf8_lossy(&script))
-        }
+        Action::Local(LocalCommand::Completions { shell }) => completions::script(*shell),
         Action::Local(LocalCommand::Man { directory }) => {
             let written = clap_mangen::generate_to(Cli::command(), directory.as_path());
             written.map_err(|error| io_fault("cannot write to", directory, &error).into())
@@ -145,43 +118,42 @@ async fn dispatch(cli: &mut Cli) -> Result<(), Failure> {
     }
 }
 
-async fn remote(endpoints: &Endpoints, command: &Command, json: bool) -> Result<(), Failure> {
+async fn remote(paths: &Resolver<'_>, command: &Command, json: bool) -> Result<(), Failure> {
+    let endpoints = paths.endpoints;
     match command {
-        Command::Upload(args) => upload::run(endpoints, args, json).await,
-        Command::Download(args) => download::run(endpoints, args, json).await,
-        Command::Sync(_) => unreachable!("a sync chooses the endpoints of each side"),
-        Command::Backup(_) | Command::Trash(_) => unreachable!("a shortcut runs another command"),
-        Command::Mount(_) => unreachable!("a mount owns its endpoints"),
-        Command::Cat(args) if args.text => contents::cat(endpoints, &args.target, json).await,
-        Command::Cat(args) => download::cat(endpoints, args, json).await,
-        Command::Stat(args) => stat::run(endpoints, args, json).await,
-        Command::Ls(args) => list::run(endpoints, args, json).await,
-        Command::Mkdir { folder } => mkdir::run(endpoints, folder, json).await,
-        Command::Du { place } => du::run(endpoints, place.as_ref(), json).await,
+        Command::Upload(args) => Box::pin(upload::run(paths, args, json)).await,
+        Command::Download(args) => Box::pin(download::run(paths, args, json)).await,
+        Command::Sync(_) | Command::Check(_) | Command::Mount(_) => {
+            unreachable!("it has its own endpoints")
+        }
+        Command::Backup(args) => Box::pin(backup::run(endpoints, args, json)).await,
+        Command::Trash(subcommand) => Box::pin(trash_command::run(paths, subcommand, json)).await,
+        Command::Cat(args) if args.text => Box::pin(contents::cat(paths, &args.target, json)).await,
+        Command::Cat(args) => Box::pin(download::cat(paths, args, json)).await,
+        Command::Stat(args) => Box::pin(stat::run(paths, args, json)).await,
+        Command::Ls(args) => Box::pin(list::run(paths, args, json)).await,
+        Command::Mkdir { folder } => Box::pin(mkdir::run(paths, folder, json)).await,
+        Command::Du { place } => Box::pin(du::run(paths, place.as_ref(), json)).await,
         Command::Home { create } => home::run(endpoints, *create, json).await,
-        Command::Watch(args) => watch::run(endpoints, args, json).await,
+        Command::Watch(args) => Box::pin(watch::run(paths, args, json)).await,
         Command::Search(args) => search::run(endpoints, args, json).await,
-        Command::Rm(args) => {
-            let removal = Box::pin(remove::run(endpoints, args, json));
-            vacated::report(endpoints, &args.targets, args.recursive, removal).await
+        Command::Rm(args) => Box::pin(remove::run(paths, args, json)).await,
+        Command::Cp(args) => Box::pin(copy::copy(paths, args, json)).await,
+        Command::Mv(args) => Box::pin(copy::rename(paths, args, json)).await,
+        Command::Update(args) => Box::pin(update::run(paths, args, json)).await,
+        Command::Write(args) => Box::pin(patch::write(paths, args, json)).await,
+        Command::Append(args) => Box::pin(patch::append(paths, args, json)).await,
+        Command::Versions(args) => Box::pin(list::versions(paths, args, json)).await,
+        Command::Restore(args) => Box::pin(restore::run(paths, args, json)).await,
+        Command::Tag(args) => Box::pin(object::tag(paths, args, json)).await,
+        Command::Share(subcommand) => Box::pin(share::run(paths, subcommand, json)).await,
+        Command::Publish(args) => {
+            Box::pin(publish::run(paths, &args.targets, Some(args), json)).await
         }
-        Command::Cp(args) => copy::copy(endpoints, args, json).await,
-        Command::Mv(args) => {
-            let rename = Box::pin(copy::rename(endpoints, args, json));
-            vacated::report_move(endpoints, args, rename).await
-        }
-        Command::Update(args) => upload::update(endpoints, args, json).await,
-        Command::Write(args) => patch::write(endpoints, args, json).await,
-        Command::Append(args) => patch::append(endpoints, args, json).await,
-        Command::Versions(args) => list::versions(endpoints, args, json).await,
-        Command::Restore(args) => object::restore(endpoints, args, json).await,
-        Command::Tag(args) => object::tag(endpoints, args, json).await,
-        Command::Share(subcommand) => share::run(endpoints, subcommand, json).await,
-        Command::Publish(args) => publish::run(endpoints, &args.targets, Some(args), json).await,
-        Command::Unpublish(args) => publish::run(endpoints, args, None, json).await,
+        Command::Unpublish(args) => Box::pin(publish::run(paths, args, None, json)).await,
         Command::Friend(subcommand) => Box::pin(friend::run(endpoints, subcommand, json)).await,
-        Command::Follow(subcommand) => Box::pin(follow::run(endpoints, subcommand, json)).await,
-        Command::Car(subcommand) => car::run(endpoints, subcommand, json).await,
+        Command::Follow(subcommand) => Box::pin(follow::run(paths, subcommand, json)).await,
+        Command::Car(subcommand) => Box::pin(car::run(paths, subcommand, json)).await,
         Command::Catalog(subcommand) => catalog::run(endpoints, subcommand, json).await,
         Command::Lock(args) => lock::run(endpoints, args, json).await,
         Command::Bucket(subcommand @ BucketCommand::Rm { name }) => {
@@ -201,7 +173,7 @@ async fn remote(endpoints: &Endpoints, command: &Command, json: bool) -> Result<
         Command::Cluster(subcommand) => Box::pin(cluster::run(endpoints, subcommand, json)).await,
         Command::Top(args) => top::run(endpoints, args, json).await,
         Command::Doctor { strict } => doctor::run(endpoints, *strict, json).await,
-        Command::Unreadable(args) => unreadable::run(endpoints, args, json).await,
+        Command::Unreadable(args) => unreadable::run(paths, args, json).await,
         Command::Fsck { bucket, delete_lost } => {
             fsck::run(endpoints, bucket.as_deref(), *delete_lost, json).await
         }

@@ -9,8 +9,11 @@ use crate::args::mount::MountArgs;
 pub(crate) async fn run(endpoints: Endpoints, args: &MountArgs, json: bool) -> Result<(), Failure> {
     use super::vacated::{FirstRead, report_from};
 
+    use crate::paths::{Resolver, Use};
+
+    let location = Box::pin(Resolver::new(&endpoints).lasting(&args.location, Use::List)).await?;
     let options = cli_mount::Options {
-        location: args.location.clone(),
+        location,
         directory: args.directory.clone(),
         is_read_only: args.read_only,
         discards_unsent: args.discard_unsent,
@@ -21,7 +24,7 @@ pub(crate) async fn run(endpoints: Endpoints, args: &MountArgs, json: bool) -> R
     if args.list_unsent {
         return print_unsent(&cli_mount::list_unsent(&endpoints, &options)?, json);
     }
-    let written = Vec::from_iter((!args.read_only).then(|| args.location.to_string()));
+    let written = Vec::from_iter((!args.read_only).then(|| options.location.to_string()));
     // The mount owns its client, so the report needs a copy.
     let reporter = endpoints.with_learned(&[], endpoints.trust())?;
     let mount = Box::pin(cli_mount::run(endpoints, &options));

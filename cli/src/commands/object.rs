@@ -1,5 +1,4 @@
-//! `shoal restore` and `shoal tag`: restore an older version, and show or change tags. Also rejects
-//! `--version` on a CID for other commands.
+//! `shoal tag`: shows or changes the tags of an object.
 
 use std::collections::BTreeMap;
 
@@ -7,65 +6,23 @@ use cli_base::failure::Failure;
 use cli_base::target::Name;
 use cli_base::value::Tag;
 use cli_base::{human, output};
-use cli_client::endpoint::Endpoints;
-use cli_client::metadata::read_for_update;
+use cli_client::metadata::{UPDATE_ATTEMPTS_MAX, read_for_update};
 use cli_client::request::ApiRequest;
 use protocol_api::{Object, ObjectOp};
-use protocol_base::{Cid, Fault, Kind};
+use protocol_base::Kind;
 
-use crate::args::{Restore, Tags};
-use crate::commands::{restore, suggest};
-use crate::render::totals::Totals;
-use crate::render::{self, ObjectRow};
-
-/// Attempts of a read-modify-write that keeps conflicting with other writers.
-pub(crate) const UPDATE_ATTEMPTS_MAX: u32 = 8;
-
-/// Rejects `--version` for a CID.
-pub(crate) fn reject_version(cid: Cid, version: Option<&str>) -> Result<(), Fault> {
-    match version {
-        None => Ok(()),
-        Some(_) => {
-            let detail = format!("--version requires BUCKET/KEY; the CID {cid} has no versions");
-            Err(Fault::new(Kind::Invalid, detail))
-        }
-    }
-}
-
-/// Makes an older version the current one. Without a version, [`restore::run`] selects them.
-pub(crate) async fn restore(
-    endpoints: &Endpoints,
-    args: &Restore,
-    json: bool,
-) -> Result<(), Failure> {
-    let Restore { target, if_match, .. } = args;
-    let Some(version) = args.version() else {
-        return Box::pin(restore::run(endpoints, args, json)).await;
-    };
-    let name = &Name::new(&target.bucket, &target.prefix).map_err(|reason| {
-        Fault::new(Kind::Invalid, format!("cannot restore {target}: {reason}"))
-    })?;
-    let op = ObjectOp::Restore { version: version.clone() };
-    let request = ApiRequest::on_object(name, &op, format!("restore version {version} of {name}"));
-    let object =
-        request.if_match(if_match.as_ref()).send(endpoints).await.map_err(|mut fault| {
-            if fault.kind == Kind::NotFound {
-                let command = suggest::command(&["versions", &name.to_string()]);
-                let reason = fault.detail.trim_end_matches("; list the object's versions");
-                fault.detail = format!("{reason}; `{command}` lists the version numbers");
-            }
-            fault
-        })?;
-    render::object(object, Totals::of(&format!("Restored version {version} of")), json)
-}
+use crate::args::Tags;
+use crate::paths::{Resolver, Use};
+use crate::render::ObjectRow;
 
 /// Sets, removes or shows tags. Concurrent changes to other tags are preserved.
 ///
 /// # Errors
 /// [`Kind::Precondition`] if `--if-match` fails or every attempt conflicts. Otherwise the most
 /// specific error from the endpoints.
-pub(crate) async fn tag(endpoints: &Endpoints, args: &Tags, json: bool) -> Result<(), Failure> {
+pub(crate) async fn tag(paths: &Resolver<'_>, args: &Tags, json: bool) -> Result<(), Failure> {
     let Tags { name, tags, remove, if_match } = args;
+    let (endpoints, name) = (paths.endpoints, &paths.file(name, Use::Change).await?);
     let mut attempt = 1;
     loop {
         let (before, unchanged) = read_for_update(endpoints, name, if_match.as_ref()).await?;

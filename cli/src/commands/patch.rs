@@ -20,24 +20,23 @@ use reqwest::Method;
 use serde::Deserialize;
 
 use crate::args::{Append, Write};
+use crate::paths::{Resolver, Use};
 use crate::render;
 use crate::render::totals::Totals;
 
 /// Overwrites a range of an object.
-pub(crate) async fn write(endpoints: &Endpoints, args: &Write, json: bool) -> Result<(), Failure> {
-    let operation = format!("write to {} at byte {}", args.name, args.offset);
-    let request = patch(&args.name, operation, args.if_match.as_ref());
-    run(endpoints, &args.path, &request.parameter("offset", args.offset), json).await
+pub(crate) async fn write(paths: &Resolver<'_>, args: &Write, json: bool) -> Result<(), Failure> {
+    let name = paths.file(&args.name, Use::Edit).await?;
+    let operation = format!("write to {name} at byte {}", args.offset);
+    let request = patch(&name, operation, args.if_match.as_ref());
+    run(paths.endpoints, &args.path, &request.parameter("offset", args.offset), json).await
 }
 
 /// Adds bytes at the end of an object. Errors as [`write()`].
-pub(crate) async fn append(
-    endpoints: &Endpoints,
-    args: &Append,
-    json: bool,
-) -> Result<(), Failure> {
-    let request = patch(&args.name, format!("append to {}", args.name), args.if_match.as_ref());
-    run(endpoints, &args.path, &request.flag("append"), json).await
+pub(crate) async fn append(paths: &Resolver<'_>, args: &Append, json: bool) -> Result<(), Failure> {
+    let name = paths.file(&args.name, Use::Edit).await?;
+    let request = patch(&name, format!("append to {name}"), args.if_match.as_ref());
+    run(paths.endpoints, &args.path, &request.flag("append"), json).await
 }
 
 fn patch(name: &Name, operation: String, if_match: Option<&Match>) -> ApiRequest {

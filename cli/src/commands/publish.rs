@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cli_base::failure::Failure;
 use cli_base::output;
-use cli_base::target::{BucketPrefix, Name, Target, segment};
+use cli_base::target::{BucketPrefix, Name, segment};
 use cli_client::discovery::link_base;
 use cli_client::endpoint::Endpoints;
 use cli_client::listing::{Pages, list_request, public_versions};
@@ -20,14 +20,14 @@ use protocol_api::{
     Audience, Bucket, Listing, Object, ObjectOp, SetContent, Versions, whole_home_refusal,
 };
 use protocol_base::{Cid, Fault, Kind};
-use protocol_metadata::metadata::{BucketName, DIRECTORY_TYPE};
+use protocol_metadata::metadata::DIRECTORY_TYPE;
 use reqwest::{Method, Url};
 use serde::Serialize;
 
-use super::path_advice::{self, Argument, IfFolder};
 use super::{audience, friend, share, suggest};
 use crate::args::parse::usage_fault;
 use crate::args::{Publish, PublishTargets};
+use crate::paths::{Resolver, Target, Use, folder_fault, name_of, not_pinned};
 use crate::render::totals::Totals;
 
 /// Concurrent requests. Each waits for a metadata commit.
@@ -38,18 +38,23 @@ const NO_OBJECTS: &str = "no objects match this prefix";
 /// Changes every target, and stops at the first failure. Prints everything that was changed.
 /// Without `publishing`, it withdraws the targets.
 pub(crate) async fn run(
-    endpoints: &Endpoints,
+    paths: &Resolver<'_>,
     args: &PublishTargets,
     publishing: Option<&Publish>,
     json: bool,
 ) -> Result<(), Failure> {
-    let report = &Report::new(false);
+    let (endpoints, report) = (paths.endpoints, &Report::new(false));
+    let targets = &Box::pin(resolve(paths, args, publishing.is_some())).await?;
+    let stored =
+        |target: &Target| if let Target::Stored(it) = target { Some(it.clone()) } else { None };
+    let places = &Vec::from_iter(targets.iter().filter_map(stored));
     let (rows, public_by_policy) = (json.then(Vec::new), BTreeMap::new());
     let (is_public, whole_home) =
         (publishing.is_some(), publishing.is_some_and(|it| it.whole_home));
     let audience = match publishing {
         Some(publish) => {
-            audience::settle(endpoints, publish.audience, check_targets(endpoints, args)).await?
+            audience::settle(endpoints, publish.audience, check_targets(endpoints, places, args))
+                .await?
         }
         None => None,
     };
@@ -69,12 +74,12 @@ pub(crate) async fn run(
     };
     let result = match (args.bucket, args.recursive) {
         _ if !is_public && (args.bucket || args.recursive || args.folder) => {
-            Box::pin(command.withdraw_all(args)).await
+            Box::pin(command.withdraw_all(places, args)).await
         }
-        _ if args.folder => Box::pin(command.whole_folders(&args.names)).await,
-        (true, _) => command.buckets(&args.names).await,
-        (false, true) => command.folders(&args.names).await,
-        (false, false) => command.targets(&args.names).await,
+        _ if args.folder => Box::pin(command.whole_folders(places)).await,
+        (true, _) => command.buckets(places).await,
+        (false, true) => command.folders(places).await,
+        (false, false) => command.targets(paths, targets).await,
     };
     if command.totals.take().is_some() && result.is_ok() && command.base.is_some() {
         let with_links = suggest::edited(|words| words.push("--ids".to_owned()));
@@ -96,12 +101,52 @@ pub(crate) async fn run(
     report.status().and(command.rows.map_or(Ok(()), |rows| output::json(&rows)))
 }
 
+/// Resolves every path first, so that a mistake changes nothing.
+async fn resolve(
+    paths: &Resolver<'_>,
+    args: &PublishTargets,
+    is_public: bool,
+) -> Result<Vec<Target>, Fault> {
+    let mut targets = Vec::new();
+    for path in &args.names {
+        let invalid = |reason: &str| {
+            Err(usage_fault(&format!("cannot {} {path}: {reason}", verb(is_public))))
+        };
+        targets.push(
+            match paths.target(path, if is_public { Use::Share } else { Use::Change }).await? {
+                Target::Pin(_) if args.bucket || args.folder || args.recursive => {
+                    return invalid("a CID is one object");
+                }
+                Target::Stored(it) if args.bucket && !it.prefix.is_empty() => {
+                    return invalid("it is not a whole bucket; use --folder");
+                }
+                Target::Stored(it) if args.folder && it.prefix.is_empty() => {
+                    return invalid("use --bucket for a whole bucket");
+                }
+                Target::Stored(it) if args.folder => Target::Stored(it.to_folder()),
+                Target::Stored(it) if it.is_folder() && !args.bucket && !args.recursive => {
+                    return Err(folder_fault(&it, Some(recursive(&it, is_public))));
+                }
+                target @ (Target::Stored(_) | Target::Pin(_)) => target,
+            },
+        );
+    }
+    Ok(targets)
+}
+
+fn recursive(location: &BucketPrefix, is_public: bool) -> String {
+    suggest::command(&[verb(is_public), "-r", &location.to_string()])
+}
+
 /// Fails if a bucket is missing, or if a path that needs files has none.
-async fn check_targets(endpoints: &Endpoints, args: &PublishTargets) -> Result<(), Fault> {
-    let paths = args.names.iter().filter(|it| !matches!(it.parse(), Ok(Target::Content(_))));
-    for place in paths.filter_map(|it| it.parse::<BucketPrefix>().ok()) {
+async fn check_targets(
+    endpoints: &Endpoints,
+    places: &[BucketPrefix],
+    args: &PublishTargets,
+) -> Result<(), Fault> {
+    for place in places {
         let first: Listing =
-            list_request(&place, false).parameter("limit", 1).send(endpoints).await?;
+            list_request(place, false).parameter("limit", 1).send(endpoints).await?;
         if first.objects.is_empty() && !args.bucket && !args.folder {
             return Err(Fault::new(
                 Kind::NotFound,
@@ -159,17 +204,17 @@ enum Subject {
 }
 
 impl PublishCommand<'_> {
-    async fn buckets(&mut self, names: &[String]) -> Result<(), Fault> {
-        for BucketPrefix { bucket, .. } in self.whole_buckets(names)? {
+    async fn buckets(&mut self, places: &[BucketPrefix]) -> Result<(), Fault> {
+        for BucketPrefix { bucket, .. } in places {
             let request =
-                publication_request(Method::PUT, &bucket, format!("publish bucket {bucket}"));
+                publication_request(Method::PUT, bucket, format!("publish bucket {bucket}"));
             let request = request.parameter_if("whole_home", self.whole_home.then_some(true));
             let info: Bucket = request.send(self.endpoints).await?;
             let is_scanning = info.scanning;
-            let url = self.link(&format!("public/{}/", segment(&bucket)));
+            let url = self.link(&format!("public/{}/", segment(bucket)));
             let line = self.line(&format!("bucket {bucket}"), url.as_deref());
             self.add(Row { subject: Subject::Bucket(Box::new(info)), url }, &line);
-            self.name_stopped_drop_boxes(&bucket, "").await;
+            self.name_stopped_drop_boxes(bucket, "").await;
             if is_scanning {
                 self.note(
                     "the objects are joining the catalog in the background; see `shoal bucket ls`",
@@ -179,39 +224,10 @@ impl PublishCommand<'_> {
         Ok(())
     }
 
-    fn whole_buckets(&self, names: &[String]) -> Result<Vec<BucketPrefix>, Fault> {
-        let parse = |name: &String| match BucketName::new(name) {
-            Ok(_) => Ok(BucketPrefix { bucket: name.clone(), prefix: String::new() }),
-            Err(error) => {
-                let detail = format!("cannot {} bucket {name:?}: {error}", verb(self.is_public));
-                Err(Fault::new(Kind::Invalid, detail))
-            }
-        };
-        names.iter().map(parse).collect()
-    }
-
-    fn proper_folders(&self, names: &[String]) -> Result<Vec<BucketPrefix>, Fault> {
-        let parse = |text: &String| match text.parse().map(Folder::new) {
-            Ok(folder) if folder.is_bucket() => {
-                Err(self.invalid(text, "expected BUCKET/PREFIX; use --bucket for a whole bucket"))
-            }
-            Ok(folder) => Ok(folder.location().clone()),
-            Err(reason) => Err(self.invalid(text, &reason)),
-        };
-        names.iter().map(parse).collect()
-    }
-
-    fn places(&self, names: &[String]) -> Result<Vec<BucketPrefix>, Fault> {
-        names
-            .iter()
-            .map(|text| text.parse().map_err(|it: String| self.invalid(text, &it)))
-            .collect()
-    }
-
     /// Publishes folders as a whole, including the files that are added later.
-    async fn whole_folders(&mut self, names: &[String]) -> Result<(), Fault> {
-        for folder in self.proper_folders(names)? {
-            let BucketPrefix { bucket, prefix } = &folder;
+    async fn whole_folders(&mut self, places: &[BucketPrefix]) -> Result<(), Fault> {
+        for folder in places {
+            let BucketPrefix { bucket, prefix } = folder;
             let request = publication_request(Method::PUT, bucket, format!("publish {folder}"));
             let info: Bucket = request.parameter("prefix", prefix).send(self.endpoints).await?;
             if info.website {
@@ -222,7 +238,7 @@ impl PublishCommand<'_> {
             let line = self.line(&format!("folder {folder} and its later files"), None);
             self.add(Row { subject: Subject::Bucket(Box::new(info)), url: None }, &line);
             self.name_stopped_drop_boxes(bucket, prefix).await;
-            let first = list_request(&folder, false).parameter("limit", 1);
+            let first = list_request(folder, false).parameter("limit", 1);
             if first.send::<Listing>(self.endpoints).await.is_ok_and(|page| page.objects.is_empty())
             {
                 self.report.warn(&format!("{folder} has no files; check its spelling"));
@@ -245,16 +261,15 @@ impl PublishCommand<'_> {
     }
 
     /// Withdraws all that is public below each path, however it was published.
-    async fn withdraw_all(&mut self, args: &PublishTargets) -> Result<(), Fault> {
-        let places = match (args.bucket, args.folder) {
-            (true, _) => self.whole_buckets(&args.names)?,
-            (false, true) => self.proper_folders(&args.names)?,
-            (false, false) => self.places(&args.names)?,
-        };
+    async fn withdraw_all(
+        &mut self,
+        places: &[BucketPrefix],
+        args: &PublishTargets,
+    ) -> Result<(), Fault> {
         for place in places {
-            let had_record = self.withdraw_records(&place, args.bucket).await?;
+            let had_record = self.withdraw_records(place, args.bucket).await?;
             // Changing an object renumbers it, so only --recursive touches the private ones.
-            if self.objects(&place, args.recursive).await? == 0 && !had_record {
+            if self.objects(place, args.recursive).await? == 0 && !had_record {
                 let reason = if args.folder { "nothing there is published" } else { NO_OBJECTS };
                 return Err(Fault::new(
                     Kind::NotFound,
@@ -305,31 +320,26 @@ impl PublishCommand<'_> {
         Ok(true)
     }
 
-    async fn targets(&mut self, names: &[String]) -> Result<(), Fault> {
-        // Parse everything first, so that a typo changes nothing.
-        let mut targets = Vec::new();
-        for text in names {
-            match text.parse::<Target>() {
-                Ok(target) => targets.push(target),
-                Err(reason) => {
-                    let fault = self.invalid(text, &format!("{reason}; use --recursive for the objects below a prefix, or --bucket for a whole bucket"));
-                    return Err(self.explain(text, fault).await);
-                }
-            }
-        }
-        for (target, text) in targets.iter().zip(names) {
+    async fn targets(&mut self, paths: &Resolver<'_>, targets: &[Target]) -> Result<(), Fault> {
+        for target in targets {
             let info = match target {
-                Target::Name(name) => {
-                    match set_object(self.endpoints, name, self.is_public).await {
-                        Ok(info) => {
-                            path_advice::check_marker(self.endpoints, name, verb(self.is_public))
-                                .await;
-                            info
+                Target::Stored(location) => {
+                    match set_object(self.endpoints, &name_of(location)?, self.is_public).await {
+                        Ok(info) => info,
+                        Err(fault) => {
+                            return Err(paths
+                                .explain_at(
+                                    location,
+                                    fault,
+                                    Some(recursive(location, self.is_public)),
+                                )
+                                .await);
                         }
-                        Err(fault) => return Err(self.explain(text, fault).await),
                     }
                 }
-                Target::Content(cid) => set_pin(self.endpoints, *cid, self.is_public).await?,
+                Target::Pin(cid) => {
+                    set_pin(self.endpoints, *cid, self.is_public).await.map_err(not_pinned)?
+                }
             };
             let (cid, is_still_public) = (info.cid.clone(), info.status.public_cid);
             self.add_object(info);
@@ -342,23 +352,15 @@ impl PublishCommand<'_> {
         Ok(())
     }
 
-    async fn explain(&self, path: &str, fault: Fault) -> Fault {
-        let verb = verb(self.is_public);
-        let if_folder = IfFolder::Run(suggest::command(&[verb, "-r", path]));
-        let argument = Argument { verb, path: path.to_owned(), if_folder, accepts_deleted: false };
-        argument.explain(self.endpoints, fault).await
-    }
-
     /// Publishes the existing objects below each path.
-    async fn folders(&mut self, names: &[String]) -> Result<(), Fault> {
-        let places = self.places(names)?;
+    async fn folders(&mut self, places: &[BucketPrefix]) -> Result<(), Fault> {
         for BucketPrefix { bucket, .. } in places.iter().filter(|it| it.prefix.is_empty()) {
             if !self.whole_home && read_bucket(self.endpoints, bucket).await?.home {
                 return Err(Fault::new(Kind::Invalid, whole_home_refusal("publish", bucket)));
             }
         }
         for place in places {
-            if self.objects(&place, true).await? == 0 {
+            if self.objects(place, true).await? == 0 {
                 return Err(Fault::new(
                     Kind::NotFound,
                     format!("cannot publish {place}: {NO_OBJECTS}"),

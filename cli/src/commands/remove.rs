@@ -1,49 +1,37 @@
 //! `shoal rm`: removes objects, versions, folders and pins, and empties the trash.
 
 use cli_base::failure::Failure;
-use cli_base::output::{self, JsonRows};
-use cli_base::target::{BucketPrefix, Name, Target, segment};
+use cli_base::output;
+use cli_base::target::{BucketPrefix, Name, RemotePath, segment};
 use cli_client::endpoint::Endpoints;
 use cli_client::listing::{Pages, list_request};
 use cli_client::request::ApiRequest;
 use futures::stream::{self, StreamExt, TryStreamExt};
-use protocol_api::{Deleted, Listing, TrashRequest, Versions};
+use protocol_api::{Deleted, Listing, Versions};
 use protocol_base::{Cid, Fault, Kind};
 use reqwest::Method;
-use serde::Serialize;
 
 use crate::args::Remove;
 use crate::args::parse::usage_fault;
-use crate::commands::path_advice::{self, Argument, IfFolder};
-use crate::commands::{object, suggest, trash};
-use crate::render::totals::Totals;
-
-/// Concurrent requests. Each waits for a metadata commit.
-const REQUESTS_IN_FLIGHT: usize = 16;
-
-/// What was removed.
-#[derive(Debug, Default, Serialize)]
-struct RemovedRow {
-    bucket: Option<String>,
-    key: Option<String>,
-    cid: Option<String>,
-    /// The delete marker, or the version that was removed.
-    version: Option<String>,
-}
+use crate::commands::confirm::confirm;
+use crate::commands::removal::{REQUESTS_IN_FLIGHT, Removals, RemovedRow, purge};
+use crate::commands::{suggest, trash, vacated};
+use crate::paths::{Resolver, Target, Use, folder_fault, name_of, not_pinned};
 
 /// Removes every target in order, and prints what was removed.
 ///
 /// # Errors
 /// The first failure, which is [`Kind::NotFound`] if a target does not exist. Earlier removals are
 /// still printed.
-pub(crate) async fn run(endpoints: &Endpoints, args: &Remove, json: bool) -> Result<(), Failure> {
-    // Parse everything first, so that a typo removes nothing.
-    let mut jobs = Vec::new();
-    for target in &args.targets {
-        match job(target, args) {
-            Ok(job) => jobs.push(job),
-            Err(fault) => return Err(explain(endpoints, target, args, fault).await),
+pub(crate) async fn run(paths: &Resolver<'_>, args: &Remove, json: bool) -> Result<(), Failure> {
+    // Resolve everything first, so that a misspelt bucket removes nothing.
+    let (mut jobs, mut locations) = (Vec::new(), Vec::new());
+    for path in &args.targets {
+        let target = paths.target(path, Use::Remove).await?;
+        if let Target::Stored(location) = &target {
+            locations.push(location.to_string());
         }
+        jobs.push(job(paths, path, target, args).await?);
     }
     let verb = match &args.version {
         Some(version) => format!("Permanently removed version {version} of"),
@@ -51,82 +39,57 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Remove, json: bool) -> Res
         None if args.deleted => "Permanently removed".to_owned(),
         None => "Deleted".to_owned(),
     };
-    let mut report = Report {
-        rows: json.then(JsonRows::array),
-        count: 0,
-        totals: Totals::of(&verb),
-        last_name: String::new(),
-    };
-    let mut result = Ok(());
-    for (job, target) in jobs.iter().zip(&args.targets) {
-        result = match job {
-            Job::Object(name) => remove_object(endpoints, name, args, &mut report).await,
-            Job::Content(cid) => remove_pin(endpoints, *cid, &mut report).await,
-            Job::Folder(location) => remove_folder(endpoints, location, &mut report).await,
-            Job::Trash(location) => purge(endpoints, location, args.recursive, &mut report).await,
-            Job::OldVersions(location) => {
-                remove_history(endpoints, location, args.recursive, &mut report).await
+    let remove_all = async {
+        let mut report = Removals::new(&verb, json);
+        let mut result = Ok(());
+        for job in &jobs {
+            result = remove(paths, job, args, &mut report).await;
+            if result.is_err() {
+                break;
             }
-        };
-        if let Err(Failure::Error(fault)) = result {
-            result = Err(explain(endpoints, target, args, fault).await);
         }
-        if result.is_err() {
-            break;
+        result.and(report.finish())
+    };
+    vacated::report(paths.endpoints, &locations, args.recursive, Box::pin(remove_all)).await
+}
+
+async fn remove(
+    paths: &Resolver<'_>,
+    job: &Job,
+    args: &Remove,
+    report: &mut Removals,
+) -> Result<(), Failure> {
+    let endpoints = paths.endpoints;
+    let (location, result) = match job {
+        Job::Content(cid) => return remove_pin(endpoints, *cid, report).await,
+        Job::Trash(location) => return purge(endpoints, location, args.recursive, report).await,
+        Job::Object(location) => {
+            (location, remove_object(endpoints, &name_of(location)?, args, report).await)
         }
+        Job::Folder(location) => (location, remove_folder(endpoints, location, report).await),
+        Job::OldVersions(location) => {
+            (location, remove_history(endpoints, location, args.recursive, report).await)
+        }
+    };
+    match result {
+        Err(Failure::Error(fault)) if args.version.is_none() => {
+            Err(paths.explain_at(location, fault, recursive(location, args)).await.into())
+        }
+        result => result,
     }
-    // The array ends after a failure too, so that a script can read what was removed.
-    result.and(report.rows.map_or(Ok(()), JsonRows::close_array))
 }
 
 /// Suggests a command for this target alone, because the earlier ones may be removed already.
-async fn explain(endpoints: &Endpoints, target: &str, args: &Remove, fault: Fault) -> Failure {
-    let mut words = vec!["rm", "-r", target];
+fn recursive(location: &BucketPrefix, args: &Remove) -> Option<String> {
+    let path = location.to_string();
+    let mut words = vec!["rm", "-r", &path];
     words.extend(args.deleted.then_some("--deleted"));
     words.extend(args.old_versions.then_some("--old-versions"));
-    let if_folder = if args.recursive {
-        IfFolder::Accepted
-    } else if args.version.is_some() || args.if_match.is_some() {
-        IfFolder::List
-    } else {
-        IfFolder::Run(suggest::command(&words))
-    };
-    let accepts_deleted = args.deleted || args.version.is_some();
-    let argument = Argument { verb: "remove", path: target.to_owned(), if_folder, accepts_deleted };
-    argument.explain(endpoints, fault).await.into()
-}
-
-/// Prints each removal as it happens, or on a terminal their total.
-struct Report {
-    rows: Option<JsonRows>,
-    count: u64,
-    totals: Totals,
-    /// Several versions of one file count once.
-    last_name: String,
-}
-
-impl Report {
-    fn add(&mut self, row: RemovedRow) -> Result<(), Failure> {
-        self.count += 1;
-        let printed = match (&mut self.rows, row.bucket.as_ref().zip(row.key.as_ref())) {
-            (Some(rows), _) => rows.rows(&[&row]),
-            (None, Some((bucket, key))) if !output::shows_ids() => {
-                let name = format!("{bucket}/{key}");
-                if name != self.last_name {
-                    self.totals.add(&name, None);
-                }
-                self.last_name = name;
-                Ok(())
-            }
-            (None, _) => output::line(&text(&row)),
-        };
-        // A closed pipe does not stop the work, or exit status 0 would be wrong.
-        if matches!(printed, Err(Failure::OutputClosed)) { Ok(()) } else { printed }
-    }
+    (args.version.is_none() && args.if_match.is_none()).then(|| suggest::command(&words))
 }
 
 enum Job {
-    Object(Name),
+    Object(BucketPrefix),
     Content(Cid),
     /// The object with this key, and all objects below `KEY/`.
     Folder(BucketPrefix),
@@ -136,45 +99,65 @@ enum Job {
     OldVersions(BucketPrefix),
 }
 
-fn job(text: &str, args: &Remove) -> Result<Job, Fault> {
-    let invalid = |reason: String| usage_fault(&format!("cannot remove {text:?}: {reason}"));
-    match text.parse() {
-        Ok(Target::Content(_)) if args.deleted => {
-            Err(invalid("--deleted requires BUCKET/KEY; a CID has no trash".to_owned()))
+async fn job(
+    paths: &Resolver<'_>,
+    path: &RemotePath,
+    target: Target,
+    args: &Remove,
+) -> Result<Job, Fault> {
+    let location = match target {
+        Target::Pin(_)
+            if args.deleted
+                || args.old_versions
+                || args.version.is_some()
+                || args.if_match.is_some() =>
+        {
+            return Err(usage_fault(&format!(
+                "cannot remove {path} in this way: a CID has no versions or trash"
+            )));
         }
-        Ok(Target::Content(_)) if args.old_versions => {
-            Err(invalid("--old-versions requires BUCKET/KEY; a CID has no versions".to_owned()))
-        }
-        Ok(Target::Name(_)) | Err(_) if args.deleted || args.old_versions => {
-            let location: BucketPrefix = text.parse().map_err(invalid)?;
-            trash::check_target(&location, args.recursive).map_err(invalid)?;
-            Ok(if args.deleted { Job::Trash(location) } else { Job::OldVersions(location) })
-        }
-        Ok(Target::Content(cid)) => {
-            object::reject_version(cid, args.version.as_deref())?;
-            if args.if_match.is_some() {
-                return Err(invalid(
-                    "--if-match requires BUCKET/KEY; a CID has no versions".to_owned(),
-                ));
-            }
-            Ok(Job::Content(cid))
-        }
-        Ok(Target::Name(_)) | Err(_) if args.recursive => {
-            text.parse().map(Job::Folder).map_err(invalid)
-        }
-        Ok(Target::Name(name)) => Ok(Job::Object(name)),
-        Err(reason) if text.ends_with('/') => {
-            Err(invalid(format!("{reason}; use --recursive to remove a folder")))
-        }
-        Err(reason) => Err(invalid(reason)),
+        Target::Pin(cid) => return Ok(Job::Content(cid)),
+        Target::Stored(location) => location,
+    };
+    let has_only_marker = async || {
+        let page: Listing =
+            list_request(&location, false).parameter("limit", 2).send(paths.endpoints).await?;
+        Ok::<_, Fault>(page.objects.iter().all(|it| it.key.as_ref() == Some(&location.prefix)))
+    };
+    // Without -r, a folder's path can only mean its marker.
+    if location.is_folder()
+        && !args.recursive
+        && args.version.is_none()
+        && (args.deleted
+            || args.old_versions
+            || location.prefix.is_empty()
+            || !has_only_marker().await?)
+    {
+        return Err(folder_fault(&location, recursive(&location, args)));
     }
+    if args.deleted || args.old_versions {
+        return Ok(if args.deleted { Job::Trash(location) } else { Job::OldVersions(location) });
+    } else if !args.recursive {
+        return name_of(&location).map(|_| Job::Object(location));
+    }
+    if !args.yes
+        && let Some(bucket) = paths.bucket(&location.bucket).await?
+        && matches!(bucket.versioning.as_str(), "unversioned" | "suspended")
+    {
+        confirm(&format!(
+            "{} keeps no deleted files, so this permanently removes {location}",
+            bucket.name
+        ))
+        .await?;
+    }
+    Ok(Job::Folder(location))
 }
 
 async fn remove_object(
     endpoints: &Endpoints,
     name: &Name,
     args: &Remove,
-    report: &mut Report,
+    report: &mut Removals,
 ) -> Result<(), Failure> {
     let operation = match &args.version {
         Some(version) => format!("remove version {version} of {name}"),
@@ -195,17 +178,13 @@ async fn remove_object(
         let detail = format!("cannot {}: there is no such {what}", request.operation);
         return Err(Fault::new(Kind::NotFound, detail).into());
     }
-    report.add(row_of(deleted))?;
-    if args.version.is_none() {
-        path_advice::check_marker(endpoints, name, "rm").await;
-    }
-    Ok(())
+    report.add(row_of(deleted))
 }
 
-async fn remove_pin(endpoints: &Endpoints, cid: Cid, report: &mut Report) -> Result<(), Failure> {
+async fn remove_pin(endpoints: &Endpoints, cid: Cid, report: &mut Removals) -> Result<(), Failure> {
     let operation = format!("remove {cid}");
     let request = ApiRequest::write(Method::DELETE, format!("content/{cid}"), operation);
-    request.execute(endpoints).await?;
+    request.execute(endpoints).await.map_err(not_pinned)?;
     report.add(RemovedRow { cid: Some(cid.to_string()), ..RemovedRow::default() })
 }
 
@@ -213,7 +192,7 @@ async fn remove_pin(endpoints: &Endpoints, cid: Cid, report: &mut Report) -> Res
 async fn remove_folder(
     endpoints: &Endpoints,
     location: &BucketPrefix,
-    report: &mut Report,
+    report: &mut Removals,
 ) -> Result<(), Failure> {
     let invalid = |reason| Fault::new(Kind::Invalid, format!("cannot remove {location}: {reason}"));
     let removed_before = report.count;
@@ -242,50 +221,12 @@ async fn remove_folder(
     Ok(())
 }
 
-/// Removes deleted objects permanently. A failure does not stop the others, because a locked object
-/// would then keep the rest of the trash from being emptied.
-async fn purge(
-    endpoints: &Endpoints,
-    location: &BucketPrefix,
-    is_recursive: bool,
-    report: &mut Report,
-) -> Result<(), Failure> {
-    let entries = trash::entries(endpoints, location, is_recursive).await?;
-    if entries.is_empty() {
-        let detail = format!("cannot remove {location}: it is not in the trash");
-        return Err(Fault::new(Kind::NotFound, detail).into());
-    }
-    let bucket = &location.bucket;
-    let removals = stream::iter(entries).map(|entry| async move {
-        let body = TrashRequest::Purge { key: entry.key.clone(), marker: entry.marker.clone() };
-        let operation = format!("remove {bucket}/{} from the trash", entry.key);
-        trash::change(bucket, &body, operation).execute(endpoints).await.map(|()| entry)
-    });
-    let (mut removals, mut status) = (removals.buffered(REQUESTS_IN_FLIGHT), None);
-    while let Some(removal) = removals.next().await {
-        match removal {
-            Ok(entry) => report.add(RemovedRow {
-                bucket: Some(bucket.clone()),
-                key: Some(entry.key),
-                version: Some(entry.marker),
-                ..RemovedRow::default()
-            })?,
-            Err(fault) if fault.kind == Kind::Unavailable => return Err(fault.into()),
-            Err(fault) => {
-                output::fault(&fault);
-                status = status.or(Some(fault.kind.exit_status()));
-            }
-        }
-    }
-    status.map_or(Ok(()), |status| Err(Failure::Status(status)))
-}
-
-/// Removes the older versions of objects. As in [`purge`], a locked one does not stop the others.
+/// Removes the older versions of objects. As in `purge`, a locked one does not stop the others.
 async fn remove_history(
     endpoints: &Endpoints,
     location: &BucketPrefix,
     is_recursive: bool,
-    report: &mut Report,
+    report: &mut Removals,
 ) -> Result<(), Failure> {
     let invalid = |reason| Fault::new(Kind::Invalid, format!("cannot remove {location}: {reason}"));
     let path = format!("objects/{}", segment(&location.bucket));
@@ -359,15 +300,4 @@ fn row_of(deleted: Deleted) -> RemovedRow {
         version: deleted.version,
         ..RemovedRow::default()
     }
-}
-
-fn text(row: &RemovedRow) -> String {
-    let line = match (&row.bucket, &row.key, &row.cid) {
-        (Some(bucket), Some(key), _) => {
-            let version = row.version.as_deref().unwrap_or("-");
-            format!("removed {bucket}/{key}  version {version}")
-        }
-        (_, _, cid) => format!("removed {}", cid.as_deref().unwrap_or("-")),
-    };
-    output::plain(&line)
 }

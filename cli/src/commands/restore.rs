@@ -1,4 +1,4 @@
-//! `shoal restore` without a version: brings back deleted objects, or the state at an earlier time.
+//! `shoal restore`: brings back an older version, deleted objects, or the state at an earlier time.
 //!
 //! The whole plan is read before the first change, and each change requires the version that the
 //! plan saw. An object that someone else writes meanwhile is therefore reported and left alone.
@@ -16,19 +16,21 @@ use std::time::Duration;
 use cli_base::failure::Failure;
 use cli_base::moment::Moment;
 use cli_base::output;
-use cli_base::target::segment;
+use cli_base::target::{BucketPrefix, Name, segment};
 use cli_client::endpoint::Endpoints;
 use cli_client::moves::restore_shares;
 use cli_client::request::ApiRequest;
 use cli_transfer::report::Report;
-use protocol_api::{RestoreCheck, RestoreForecast, RestorePlan, RestoreStep};
+use protocol_api::{ObjectOp, RestoreCheck, RestoreForecast, RestorePlan, RestoreStep};
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
 use serde::Serialize;
 
 use self::procedure::{Change, Changes, RestoreMode, RestoreResult, RestoreSite};
 use crate::args::Restore;
-use crate::commands::{place, suggest, trash};
+use crate::commands::{suggest, trash};
+use crate::paths::{Resolver, Use, name_of, presence};
+use crate::render;
 use crate::render::totals::Totals;
 
 /// Timeout for one check, which looks for the blocks of objects of any size.
@@ -47,20 +49,25 @@ struct Summary {
 /// # Errors
 /// The status of the first failed change, or that of [`Kind::NotFound`] if nothing failed but an
 /// earlier version is no longer retained.
-pub(super) async fn run(endpoints: &Endpoints, args: &Restore, json: bool) -> Result<(), Failure> {
-    let target = &args.target;
+pub(super) async fn run(paths: &Resolver<'_>, args: &Restore, json: bool) -> Result<(), Failure> {
+    let (endpoints, target) = (paths.endpoints, &paths.stored(&args.target, Use::Change).await?);
+    if let Some(version) = args.version() {
+        return restore_version(endpoints, &name_of(target)?, version, args, json).await;
+    }
     let mut summary = Summary { dry_run: args.dry_run, ..Summary::default() };
     let report = Report::new(true);
     let changes = match args.at {
-        Some(at) => Box::pin(plan_for_time(endpoints, args, at, &mut summary, &report)).await?,
-        None => {
-            Changes::from_trash(Box::pin(selection::from_trash(endpoints, args, &report)).await?)
+        Some(at) => {
+            Box::pin(plan_for_time(endpoints, target, args, at, &mut summary, &report)).await?
         }
+        None => Changes::from_trash(
+            Box::pin(selection::from_trash(endpoints, target, args, &report)).await?,
+        ),
     };
     let totals = (!json && !args.dry_run && !output::shows_ids())
         .then(|| [Totals::of("Restored"), Totals::of("Deleted")]);
     let has_totals = totals.is_some();
-    let mut runner = Runner { endpoints, args, json, report, totals };
+    let mut runner = Runner { endpoints, target, args, json, report, totals };
     let mode = RestoreMode { dry_run: args.dry_run, force: args.force };
     summary.result = procedure::restore(&runner, changes, mode).await?;
     drop(runner.totals.take());
@@ -84,19 +91,42 @@ pub(super) async fn run(endpoints: &Endpoints, args: &Restore, json: bool) -> Re
             format!("{}/{key}: the version of that time is no longer retained", target.bucket);
         runner.report.fail(Fault::new(Kind::NotFound, detail));
     }
-    let printed = if json { output::json(&summary) } else { summary.print(args, has_totals) };
+    let printed =
+        if json { output::json(&summary) } else { summary.print(target, args, has_totals) };
     runner.report.status().and(printed)
+}
+
+async fn restore_version(
+    endpoints: &Endpoints,
+    name: &Name,
+    version: &str,
+    args: &Restore,
+    json: bool,
+) -> Result<(), Failure> {
+    let op = ObjectOp::Restore { version: version.to_owned() };
+    let request = ApiRequest::on_object(name, &op, format!("restore version {version} of {name}"));
+    let object =
+        request.if_match(args.if_match.as_ref()).send(endpoints).await.map_err(|mut fault| {
+            if fault.kind == Kind::NotFound {
+                let command = suggest::command(&["versions", &name.to_string()]);
+                let reason = fault.detail.trim_end_matches("; list the object's versions");
+                fault.detail = format!("{reason}; `{command}` lists the version numbers");
+            }
+            fault
+        })?;
+    render::object(object, Totals::of(&format!("Restored version {version} of")), json)
 }
 
 /// Returns the changes, and notes the times in `summary`.
 async fn plan_for_time(
     endpoints: &Endpoints,
+    target: &BucketPrefix,
     args: &Restore,
     at: Moment,
     summary: &mut Summary,
     report: &Report,
 ) -> Result<Changes, Fault> {
-    let Restore { target, recursive, .. } = args;
+    let recursive = &args.recursive;
     trash::check_target(target, *recursive).map_err(|reason| {
         Fault::new(Kind::Invalid, format!("cannot restore {target}: {reason}"))
     })?;
@@ -112,7 +142,7 @@ async fn plan_for_time(
     steps.dedup_by(|one, other| one.key == other.key);
     if steps.is_empty()
         && !recursive
-        && place::is_folder(endpoints, target).await
+        && presence::is_folder(endpoints, target).await?
         && let Some(command) = suggest::recursive()
     {
         output::warning(&format!("{target} is a folder; for the whole folder, run `{command}`"));
@@ -123,8 +153,10 @@ async fn plan_for_time(
     }
     if *recursive && !args.force && !steps.is_empty() {
         let deleted = trash::entries(endpoints, target, true).await?.into_iter();
-        let withheld: BTreeSet<_> =
-            deleted.filter(|it| selection::is_withheld(args, it)).map(|it| it.key).collect();
+        let withheld: BTreeSet<_> = deleted
+            .filter(|it| selection::is_withheld(target, args, it))
+            .map(|it| it.key)
+            .collect();
         for step in steps.extract_if(.., |step| withheld.contains(&step.key)) {
             report.fail(selection::withheld_fault(target, &step.key));
         }
@@ -134,6 +166,7 @@ async fn plan_for_time(
 
 struct Runner<'a> {
     endpoints: &'a Endpoints,
+    target: &'a BucketPrefix,
     args: &'a Restore,
     json: bool,
     report: Report,
@@ -147,7 +180,7 @@ const fn verb(change: &Change) -> &'static str {
 
 impl Runner<'_> {
     fn operation(&self, change: &Change) -> String {
-        format!("{} {}/{}", verb(change), self.args.target.bucket, change.key)
+        format!("{} {}/{}", verb(change), self.target.bucket, change.key)
     }
 }
 
@@ -155,7 +188,7 @@ impl RestoreSite for Runner<'_> {
     const CHECKED_TOGETHER: usize = RestoreCheck::CHANGES_MAX;
 
     async fn check(&self, body: &RestoreCheck) -> Result<RestoreForecast, Fault> {
-        let target = &self.args.target;
+        let target = self.target;
         let path = format!("restore-check/{}", segment(&target.bucket));
         let request =
             ApiRequest::write(Method::POST, path, format!("check the restore of {target}"));
@@ -163,12 +196,12 @@ impl RestoreSite for Runner<'_> {
     }
 
     async fn apply(&self, change: &Change) -> Result<(), Fault> {
-        let bucket = &self.args.target.bucket;
+        let bucket = &self.target.bucket;
         trash::change(bucket, &change.request, self.operation(change)).execute(self.endpoints).await
     }
 
     fn report_done(&self, change: &Change) {
-        let bucket = &self.args.target.bucket;
+        let bucket = &self.target.bucket;
         if let Some([restored, deleted]) = &self.totals {
             let totals = if change.is_deletion { deleted } else { restored };
             return totals.add(&format!("{bucket}/{}", change.key), None);
@@ -197,7 +230,12 @@ impl RestoreSite for Runner<'_> {
 }
 
 impl Summary {
-    fn print(&self, args: &Restore, has_totals: bool) -> Result<(), Failure> {
+    fn print(
+        &self,
+        target: &BucketPrefix,
+        args: &Restore,
+        has_totals: bool,
+    ) -> Result<(), Failure> {
         let RestoreResult { restored, deleted, not_retained, failed, .. } = &self.result;
         let [restored, deleted, lost, failed] =
             [restored, deleted, not_retained, failed].map(Vec::len);
@@ -213,7 +251,7 @@ impl Summary {
                 output::warning(&format!("to restore to exactly this time, use --at {at}"));
             }
             if !args.dry_run && restored + deleted > 0 {
-                let target = args.target.to_string();
+                let target = target.to_string();
                 let mut words = vec!["restore", &target, "--at", undo_at];
                 words.extend(args.recursive.then_some("-r"));
                 output::warning(&format!("to undo this, run `{}`", suggest::command(&words)));

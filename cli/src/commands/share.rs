@@ -7,7 +7,7 @@ use cli_client::discovery::{base_text, link_base};
 use cli_client::endpoint::Endpoints;
 use cli_client::listing::Pages;
 use cli_client::request::{ApiRequest, millis};
-use protocol_api::{CreateShare, DropLimits, SHARED_FOLDER, ShareInfo, ShareList};
+use protocol_api::{CreateShare, DropLimits, ShareInfo, ShareList};
 use protocol_base::{Fault, Kind};
 use reqwest::{Method, Url};
 use serde::Serialize;
@@ -16,6 +16,7 @@ use serde_json::json;
 use super::secret::new_password;
 use super::share_people;
 use crate::args::share::{NewShare, ShareCommand};
+use crate::paths::{Resolver, Use};
 
 /// A link in the output.
 #[derive(Debug, Serialize)]
@@ -34,26 +35,44 @@ impl Link {
 }
 
 pub(super) async fn run(
-    endpoints: &Endpoints,
+    paths: &Resolver<'_>,
     subcommand: &ShareCommand,
     json: bool,
 ) -> Result<(), Failure> {
+    let endpoints = paths.endpoints;
     match subcommand {
-        ShareCommand::Create(args) if args.target.bucket == SHARED_FOLDER => {
-            let detail = format!("cannot share {}: only its owner can", args.target);
-            Err(Fault::new(Kind::Denied, detail).into())
+        ShareCommand::Create(args) => {
+            // A drop box can make its folder.
+            let purpose = if args.upload && args.target.text() != "." {
+                Use::WriteFolder
+            } else {
+                Use::Share
+            };
+            let target =
+                &paths.with_slash_if_folder(paths.stored(&args.target, purpose).await?).await?;
+            if !target.is_folder() {
+                paths.expect(target);
+            }
+            match args.user.is_some() || args.group.is_some() {
+                true => share_people::create(endpoints, target, args, json).await,
+                false => create(endpoints, target, args, json).await,
+            }
         }
-        ShareCommand::Create(args) if args.user.is_some() || args.group.is_some() => {
-            share_people::create(endpoints, args, json).await
-        }
-        ShareCommand::Create(args) => create(endpoints, args, json).await,
         ShareCommand::Ls { received: true, .. } => {
             share_people::list_received(endpoints, true, json).await
         }
-        ShareCommand::Ls { target, people: true, .. } => {
-            share_people::list_given(endpoints, target.as_ref(), json).await
+        ShareCommand::Ls { target, people, .. } => {
+            let target = match target {
+                Some(path) => {
+                    Some(paths.with_slash_if_folder(paths.stored(path, Use::List).await?).await?)
+                }
+                None => None,
+            };
+            match people {
+                true => share_people::list_given(endpoints, target.as_ref(), json).await,
+                false => list(endpoints, target.as_ref(), json).await,
+            }
         }
-        ShareCommand::Ls { target, .. } => list(endpoints, target.as_ref(), json).await,
         ShareCommand::Hide { id, undo } => share_people::hide(endpoints, id, !undo, json).await,
         ShareCommand::Rm { id } => revoke(endpoints, id, json).await,
     }
@@ -75,11 +94,16 @@ async fn revoke(endpoints: &Endpoints, id: &str, json: bool) -> Result<(), Failu
     Err(Fault::new(Kind::NotFound, detail).into())
 }
 
-async fn create(endpoints: &Endpoints, args: &NewShare, json: bool) -> Result<(), Failure> {
+async fn create(
+    endpoints: &Endpoints,
+    target: &BucketPrefix,
+    args: &NewShare,
+    json: bool,
+) -> Result<(), Failure> {
     let limits = DropLimits { max_bytes: args.max_size, max_files: args.max_files };
     let body = CreateShare {
-        bucket: args.target.bucket.clone(),
-        key: args.target.prefix.clone(),
+        bucket: target.bucket.clone(),
+        key: target.prefix.clone(),
         label: args.label.clone().unwrap_or_default(),
         expires_in_ms: args.expires.map(millis),
         password: if args.password { Some(new_password("Link password").await?) } else { None },
@@ -87,7 +111,7 @@ async fn create(endpoints: &Endpoints, args: &NewShare, json: bool) -> Result<()
         fixed: args.fixed,
         whole_home: args.whole_home,
     };
-    let request = ApiRequest::write(Method::POST, "shares", format!("share {}", args.target));
+    let request = ApiRequest::write(Method::POST, "shares", format!("share {target}"));
     let info: ShareInfo = request.json(&body).send(endpoints).await?;
     let base = link_base(endpoints).await;
     let link = Link::new(&base, info);

@@ -16,22 +16,41 @@ use reqwest::Method;
 use serde_json::json;
 
 use super::grant::access_text;
+use super::suggest;
 use crate::args::share::NewShare;
 use crate::render::listing;
 
 pub(super) async fn create(
     endpoints: &Endpoints,
+    target: &BucketPrefix,
     args: &NewShare,
     json: bool,
 ) -> Result<(), Failure> {
+    if target.prefix.is_empty() {
+        let (option, name) =
+            args.user.as_ref().map_or(("--group", args.group.as_ref()), |it| ("--user", Some(it)));
+        let access = if args.write { "--write" } else { "--read" };
+        let command = suggest::command(&[
+            "grant",
+            &target.bucket,
+            option,
+            name.map_or("", String::as_str),
+            access,
+        ]);
+        let detail = format!(
+            "a share covers a file or folder; to give access to all of {}, run `{command}`",
+            target.bucket
+        );
+        return Err(Fault::new(Kind::Invalid, detail).into());
+    }
     let body = CreateFileGrant {
-        bucket: args.target.bucket.clone(),
-        key: args.target.prefix.clone(),
+        bucket: target.bucket.clone(),
+        key: target.prefix.clone(),
         user: args.user.clone(),
         group: args.group.clone(),
         access: if args.write { GrantAccess::Write } else { GrantAccess::Read },
     };
-    let request = ApiRequest::write(Method::POST, "file-grants", format!("share {}", args.target));
+    let request = ApiRequest::write(Method::POST, "file-grants", format!("share {target}"));
     let grant: FileGrantInfo =
         request.json(&body).send(endpoints).await.map_err(|fault| with_group_hint(fault, args))?;
     let FileGrantInfo { id, bucket, key, .. } = &grant;

@@ -1,4 +1,4 @@
-//! `shoal stat`: describes an object or a CID, including who can read it, its blocks and their holders.
+//! `shoal stat`: describes a file, a folder or a CID, including who can read it, its blocks and their holders.
 //!
 //! Only a file's interior nodes are fetched. They list the leaves and their sizes.
 
@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use cli_base::failure::Failure;
-use cli_base::target::{Name, Target};
+use cli_base::target::{BucketPrefix, Name, split_cluster};
 use cli_base::{human, output};
 use cli_client::endpoint::Endpoints;
 use cli_client::listing::Pages;
@@ -14,12 +14,14 @@ use cli_client::metadata::cid_of;
 use cli_client::origin::Origin;
 use cli_client::request::ApiRequest;
 use cli_transfer::dag::{dag_fault, links_of};
+use cli_transfer::usage::Usage;
 use protocol_api::{ContentInfo, FileHolders, Object, Versions};
 use protocol_base::dag::{Content, DagError, LeafStep, Leaves};
 use protocol_base::{Cid, Fault, Kind};
 
 use crate::args::Stat;
-use crate::commands::{contents, object};
+use crate::commands::contents;
+use crate::paths::{Found, Prefer, Resolver};
 use crate::render::ObjectRow;
 
 /// The most blocks to count for one file: 1 TiB of fixed chunks, in about 60 MiB of memory. Larger
@@ -30,22 +32,13 @@ const BLOCKS_MAX: usize = 1 << 20;
 ///
 /// # Errors
 /// An error from fetching its nodes, or [`Kind::Invalid`] if it is neither a file nor a directory.
-pub(crate) async fn run(endpoints: &Endpoints, args: &Stat, json: bool) -> Result<(), Failure> {
-    let version = args.version.as_deref();
-    let row = match &args.target {
-        Target::Content(cid) => {
-            object::reject_version(*cid, version)?;
-            if args.holders {
-                return Err(
-                    Fault::new(Kind::Invalid, "--holders needs BUCKET/KEY, not a CID").into()
-                );
-            }
-            let mut row = describe_content(endpoints, Origin::Cid, *cid).await?.0;
-            row.status.public_cid = is_cid_public(endpoints, *cid).await?;
-            row
-        }
-        Target::Name(name) => {
-            let object: Object = ApiRequest::object_metadata(name, version).send(endpoints).await?;
+pub(crate) async fn run(paths: &Resolver<'_>, args: &Stat, json: bool) -> Result<(), Failure> {
+    let (endpoints, version) = (paths.endpoints, args.version.as_deref());
+    let found = paths.find(&args.target, Prefer::file_at(version)).await?;
+    let BucketPrefix { bucket, prefix } = found.location();
+    let row = match found {
+        Found::Object(name, object) if split_cluster(&name.bucket).is_none() => {
+            let (name, object) = (&name, *object);
             let status = object.status.clone();
             let text = match object.current && object.cid.is_some() {
                 true => contents::text_info(endpoints, name).await.map(Box::new),
@@ -62,6 +55,44 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Stat, json: bool) -> Resul
                 Some(_) | None => None,
             };
             ObjectRow { status, text, holders, ..describe_object(endpoints, name, object).await? }
+        }
+        _ if args.holders => {
+            return Err(Fault::new(
+                Kind::Invalid,
+                "--holders needs the name of a file in this cluster",
+            )
+            .into());
+        }
+        Found::Object(name, object) => {
+            let content =
+                describe_content(endpoints, Origin::Cid, cid_of(&name, &object)?).await?.0;
+            ObjectRow {
+                bucket: Some(bucket),
+                version: None,
+                owner: None,
+                ..with_content(*object, &content)
+            }
+        }
+        Found::Node(_, node, _) if prefix.is_empty() => {
+            let mut row = describe_content(endpoints, node.origin(), node.cid).await?.0;
+            row.status.public_cid = is_cid_public(endpoints, node.cid).await?;
+            row
+        }
+        Found::Node(_, node, _) => {
+            let row = describe_content(endpoints, node.origin(), node.cid).await?.0;
+            ObjectRow { bucket: Some(bucket), key: Some(prefix), ..row }
+        }
+        Found::Folder(folder) => {
+            folder.check_complete()?;
+            let Usage { files, bytes, .. } = Usage::of(endpoints, &folder).await?;
+            ObjectRow {
+                bucket: Some(bucket),
+                key: Some(prefix),
+                kind: Some("folder"),
+                size: bytes,
+                files: Some(files),
+                ..ObjectRow::default()
+            }
         }
     };
     if json { output::json(&row) } else { show(&row) }
@@ -83,14 +114,7 @@ async fn describe_object(
     }
     let origin = Origin::Object(name, object.version.as_deref());
     let (content, blocks) = describe_content(endpoints, origin, cid_of(name, &object)?).await?;
-    let mut row = ObjectRow {
-        kind: content.kind,
-        dag_bytes: content.dag_bytes,
-        links: content.links,
-        blocks: content.blocks,
-        block_bytes: content.block_bytes,
-        ..ObjectRow::of(object)
-    };
+    let mut row = with_content(object, &content);
     let before = match version_before(endpoints, name, row.version.as_deref()).await {
         // A policy may allow only current versions.
         Err(fault) if fault.kind == Kind::Denied => None,
@@ -110,6 +134,11 @@ async fn describe_object(
         }
     }
     Ok(row)
+}
+
+fn with_content(object: Object, content: &ObjectRow) -> ObjectRow {
+    let ObjectRow { kind, dag_bytes, links, blocks, block_bytes, .. } = *content;
+    ObjectRow { kind, dag_bytes, links, blocks, block_bytes, ..ObjectRow::of(object) }
 }
 
 /// Returns the latest version before `version` that has content.
@@ -143,7 +172,9 @@ fn show(row: &ObjectRow) -> Result<(), Failure> {
         let current = if row.current == Some(true) { "  current" } else { "" };
         add("version", format!("{version}{current}"));
     }
-    add("cid", row.cid.clone().unwrap_or_else(|| "none (delete marker)".to_owned()));
+    if row.files.is_none() {
+        add("cid", row.cid.clone().unwrap_or_else(|| "none (delete marker)".to_owned()));
+    }
     let yes = |applies: bool, detail: &str| applies.then(|| format!("yes{detail}"));
     let (status, retention) = (&row.status, row.status.retention.as_ref());
     // An older version keeps its `public` field, but is no longer served.
@@ -154,6 +185,7 @@ fn show(row: &ObjectRow) -> Result<(), Failure> {
     let rows = [
         ("kind", row.kind.map(str::to_owned)),
         ("size", Some(size(row.size))),
+        ("files", row.files.map(|files| files.to_string())),
         ("content type", row.content_type.clone()),
         ("owner", row.owner.clone()),
         ("modified", row.modified.as_deref().map(output::time_text)),

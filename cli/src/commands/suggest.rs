@@ -14,26 +14,24 @@ pub(crate) fn command(words: &[&str]) -> String {
 }
 
 /// Returns the running command with changed arguments, if it is still valid.
-pub(super) fn edited(edit: impl FnOnce(&mut Vec<String>)) -> Option<String> {
+pub(crate) fn edited(edit: impl FnOnce(&mut Vec<String>)) -> Option<String> {
     let mut words = typed().collect();
     edit(&mut words);
-    if_valid(words)
-}
-
-/// Returns the command with these arguments, if they parse.
-pub(super) fn if_valid(words: Vec<String>) -> Option<String> {
     let (_, words) = split_options(words.into_iter(), &["--token"]);
     parse::words(&words).is_ok().then(|| line(words.iter().map(String::as_str)))
 }
 
-/// Returns the running command with `-r`, unless one of its options excludes that.
-pub(super) fn recursive() -> Option<String> {
-    edited(add_recursive)
+/// Returns the running command with `-r`, unless it lacks that option or another excludes it.
+pub(crate) fn recursive() -> Option<String> {
+    edited(|words| {
+        let options_end = words.iter().position(|word| word == "--").unwrap_or(words.len());
+        words.insert(options_end, "-r".to_owned());
+    })
 }
 
-pub(super) fn add_recursive(words: &mut Vec<String>) {
-    let options_end = words.iter().position(|word| word == "--").unwrap_or(words.len());
-    words.insert(options_end, "-r".to_owned());
+/// Returns the options of the running command that select its cluster and user.
+pub(crate) fn connection_options() -> Vec<String> {
+    split_options(typed(), &[&CLUSTER_OPTIONS[..], &["--token"]].concat()).0
 }
 
 fn typed() -> impl Iterator<Item = String> {

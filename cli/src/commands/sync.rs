@@ -4,11 +4,10 @@ use std::ops::ControlFlow;
 use std::path::Path;
 
 use cli_base::failure::Failure;
-use cli_base::output;
 use cli_base::pattern::Pattern;
 use cli_base::target::SCHEME;
 use cli_client::endpoint::Endpoints;
-use cli_sync::one_way::{AllBuckets, Mirror, Route, SyncContext, SyncOptions, claim, continuous};
+use cli_sync::one_way::{AllBuckets, Mirror, Route, SyncContext, SyncOptions, continuous};
 use cli_sync::two_way::TwoWay;
 use cli_sync::{Side, termination};
 use cli_transfer::filter::Filter;
@@ -25,7 +24,7 @@ use crate::commands::sync_sides::{Remote, Sides};
 use crate::commands::vacated;
 
 pub(crate) async fn run(options: &Common, args: &SyncArgs) -> Result<(), Failure> {
-    let sides = Sides::open(&options.connection(), args)?;
+    let sides = Sides::open(&options.connection(), args).await?;
     let written = match &sides {
         Sides::Push { to, .. } | Sides::Mirror { to, .. } => Some(to),
         Sides::Pull { from, .. } => args.two_way.then_some(from),
@@ -33,7 +32,7 @@ pub(crate) async fn run(options: &Common, args: &SyncArgs) -> Result<(), Failure
     };
     let sync = Box::pin(sync(options, args, &sides));
     match written.filter(|_| !args.dry_run) {
-        Some(it) => vacated::report(&it.endpoints, &[it.location.to_string()], true, sync).await,
+        Some(it) => vacated::report(&it.endpoints, &[it.folder.to_string()], true, sync).await,
         None => sync.await,
     }
 }
@@ -106,19 +105,6 @@ async fn one_way(
         Sides::Push { directory, to } => {
             destination = bind(to, directory, args).await?;
             let sync = context(args, &to.endpoints, directory, &destination, shared)?;
-            // A script's first upload creates the bucket, with the settings that scripts expect.
-            if output::is_terminal() && !json && !args.dry_run && directory.is_dir() {
-                let side = Side { endpoints: &to.endpoints, folder: &destination };
-                let prepared = Box::pin(side.prepare_upload()).await;
-                // A watch can start during an outage.
-                if !args.continuous.watch {
-                    prepared?;
-                }
-            }
-            if args.is_backup {
-                let side = Side { endpoints: &to.endpoints, folder: &destination };
-                Box::pin(claim(side, directory, args.trust_source, args.dry_run)).await?;
-            }
             Route::Push { sync, follow_symlinks: args.follow_symlinks }
         }
         Sides::Pull { from, directory } => {
@@ -126,7 +112,7 @@ async fn one_way(
             Route::Pull(context(args, &from.endpoints, directory, &source, shared)?)
         }
         Sides::Mirror { from, to } => {
-            let as_path = |remote: &Remote| Path::new("/").join(remote.location.to_string());
+            let as_path = |remote: &Remote| Path::new("/").join(remote.folder.to_string());
             source = bind(from, &as_path(to), args).await?;
             destination = bind(to, &as_path(from), args).await?;
             let mirror = Mirror {
@@ -164,7 +150,7 @@ async fn bind(remote: &Remote, other_side: &Path, args: &SyncArgs) -> Result<Fol
     let is_trusted = args.trust_source && !args.continuous.watch;
     let on_replacement = if is_trusted { OnReplacement::Accept } else { OnReplacement::Refuse };
     let options = BindOptions { other_side, on_replacement, dry_run: args.dry_run };
-    Folder::new(remote.location.clone()).bind(&remote.endpoints, options).await
+    remote.folder.bind(&remote.endpoints, options).await
 }
 
 async fn two_way(
@@ -180,7 +166,7 @@ async fn two_way(
             Fault::new(Kind::Invalid, "cannot sync: --two-way needs one local directory").into()
         );
     };
-    let folder = &Folder::new(remote.location.clone());
+    let folder = &remote.folder;
     let mut registry = Registry::load()?;
     registry.check_nesting(directory, &format!("{SCHEME}{folder}"))?;
     let mut max_delete = args.max_delete;

@@ -1,24 +1,81 @@
-//! Chooses the cluster and the credentials for each side of a sync.
+//! Chooses the cluster, the credentials and the folder for each side of a sync.
 //!
 //! A side that names a profile uses nothing else, so a token in the environment never reaches it.
 
 use std::path::Path;
 
 use cli_base::address;
-use cli_base::target::{BucketPrefix, SCHEME};
+use cli_base::target::{RemotePath, SCHEME};
 use cli_client::endpoint::Endpoints;
 use cli_client::profile::{self, ConnectionOptions, Profiles};
+use cli_transfer::remote::Folder;
 use protocol_api::doctor::text::shell_word;
 use protocol_base::{Fault, Kind};
-use protocol_metadata::metadata::BucketName;
 
 use crate::args::sync::{Location, SyncArgs};
+use crate::paths::{Place, Prefer, Resolver, Use, presence};
 
 /// A remote side of a sync.
 #[derive(Debug)]
 pub(crate) struct Remote {
     pub(crate) endpoints: Endpoints,
-    pub(crate) location: BucketPrefix,
+    /// A share is not bound yet.
+    pub(crate) folder: Folder,
+}
+
+impl Remote {
+    async fn destination(
+        endpoints: Endpoints,
+        path: &RemotePath,
+        args: &SyncArgs,
+    ) -> Result<Self, Fault> {
+        if args.delete && matches!(path.text(), "." | "./") {
+            return Err(invalid(
+                "with --delete, write your whole home as the name that `shoal home` prints",
+            ));
+        }
+        let location =
+            Resolver::for_run(&endpoints, args.dry_run).lasting(path, Use::WriteFolder).await?;
+        Ok(Self { endpoints, folder: Folder::new(location) })
+    }
+
+    async fn source(
+        endpoints: Endpoints,
+        path: &RemotePath,
+        args: &SyncArgs,
+    ) -> Result<Self, Fault> {
+        if args.two_way {
+            return Self::destination(endpoints, path, args).await;
+        }
+        let paths = Resolver::new(&endpoints);
+        let place = paths.place(path, Use::List).await?;
+        let is_found_later = match &place {
+            // A watch waits for its source.
+            Place::Stored(location) => {
+                args.continuous.watch
+                    || location.prefix.is_empty()
+                    || presence::is_folder(&endpoints, location).await?
+            }
+            Place::Shared(_) => true,
+            Place::Published(_) | Place::Content(..) => false,
+        };
+        let folder = match is_found_later {
+            true => Folder::new(paths.lasting(path, Use::List).await?),
+            false => match paths.find_at(&place, Prefer::Folder).await {
+                Ok(found) => found.to_folder(&endpoints).await?.ok_or_else(|| {
+                    invalid(&format!("{path} is a file; use download or cp for one file"))
+                })?,
+                Err(fault) => return Err(paths.explain(fault).await),
+            },
+        };
+        // A catalog can lag or be partial, so what it lacks is not known to be deleted.
+        if folder.is_foreign() && (args.delete || args.continuous.watch) {
+            return Err(invalid(
+                "a tree or another cluster's folder is copied once, without --delete or --watch; `shoal follow add` keeps a copy current",
+            ));
+        }
+        Ok(Self { endpoints, folder })
+    }
 }
 
 /// The source and destination of a sync.
@@ -32,8 +89,10 @@ pub(crate) enum Sides<'a> {
 }
 
 impl<'a> Sides<'a> {
-    /// Creates the clients without connecting.
-    pub(crate) fn open(options: &ConnectionOptions, args: &'a SyncArgs) -> Result<Self, Fault> {
+    pub(crate) async fn open(
+        options: &ConnectionOptions,
+        args: &'a SyncArgs,
+    ) -> Result<Self, Fault> {
         let (from, to) = (args.from_profile.as_deref(), args.to_profile.as_deref());
         for (location, profile, flag) in
             [(&args.source, from, "--from-profile"), (&args.destination, to, "--to-profile")]
@@ -41,7 +100,7 @@ impl<'a> Sides<'a> {
             if let (Location::Local(path), Some(_)) = (location, profile) {
                 let path = path.display();
                 return Err(invalid(&format!(
-                    "{flag} needs a shoal://BUCKET/PREFIX, but {path} is a local path"
+                    "{flag} needs a shoal://PATH, but {path} is a local path"
                 )));
             }
         }
@@ -54,9 +113,6 @@ impl<'a> Sides<'a> {
             Some(name) => profile::endpoints(&ConnectionOptions::of_profile(name)),
             None => profile::endpoints(options),
         };
-        let remote = |location: &BucketPrefix, profile: Option<&str>| {
-            Ok::<_, Fault>(Remote { endpoints: endpoints(profile)?, location: location.clone() })
-        };
         match (&args.source, &args.destination) {
             (Location::Cluster, Location::Local(root)) if args.all_buckets => {
                 Ok(Self::AllBuckets { endpoints: endpoints(from)?, root })
@@ -65,24 +121,31 @@ impl<'a> Sides<'a> {
                 Err(invalid("--all-buckets copies shoal:// to a local directory"))
             }
             (Location::Cluster, _) | (_, Location::Cluster) => Err(invalid(
-                "expected the name of a bucket after shoal://; to download every bucket, use --all-buckets",
+                "expected a folder after shoal://; to download every bucket, use --all-buckets",
             )),
             (Location::Local(source), Location::Local(destination)) => {
                 Err(invalid(&both_local(source, destination)))
             }
-            (Location::Local(directory), Location::Remote(location)) => {
-                Ok(Self::Push { directory, to: remote(location, to)? })
-            }
-            (Location::Remote(location), Location::Local(directory)) => {
-                Ok(Self::Pull { from: remote(location, from)?, directory })
-            }
+            (Location::Local(directory), Location::Remote(path)) => Ok(Self::Push {
+                directory,
+                to: Box::pin(Remote::destination(endpoints(to)?, path, args)).await?,
+            }),
+            (Location::Remote(path), Location::Local(directory)) => Ok(Self::Pull {
+                from: Box::pin(Remote::source(endpoints(from)?, path, args)).await?,
+                directory,
+            }),
             (Location::Remote(source), Location::Remote(destination)) => {
                 match (from, to) {
                     (Some(name), None) => check_other_side(options, name, "--to-profile")?,
                     (None, Some(name)) => check_other_side(options, name, "--from-profile")?,
                     (Some(_), Some(_)) | (None, None) => {}
                 }
-                Ok(Self::Mirror { from: remote(source, from)?, to: remote(destination, to)? })
+                let (from, to) = (endpoints(from)?, endpoints(to)?);
+                let from = Box::pin(Remote::source(from, source, args)).await?;
+                Ok(Self::Mirror {
+                    from,
+                    to: Box::pin(Remote::destination(to, destination, args)).await?,
+                })
             }
         }
     }
@@ -112,13 +175,13 @@ fn check_other_side(options: &ConnectionOptions, name: &str, flag: &str) -> Resu
     )))
 }
 
-/// Takes the side that is no directory for the remote one, if it starts with a bucket's name.
+/// Takes the side that is no directory for the remote one, if it can be a remote path.
 fn both_local(source: &Path, destination: &Path) -> String {
-    let problem = "both sides are local; write the remote one as shoal://BUCKET/PREFIX";
+    let problem = "both sides are local; write the remote one as shoal://PATH";
     let is_upload = source.is_dir();
     let (local, remote) = if is_upload { (source, destination) } else { (destination, source) };
     let remote = remote.to_string_lossy();
-    if BucketName::new(remote.split('/').next().unwrap_or_default()).is_err() {
+    if remote.parse::<RemotePath>().is_err() {
         return problem.to_owned();
     }
     let [local, remote] = [local.to_string_lossy().into_owned(), format!("{SCHEME}{remote}")]

@@ -8,7 +8,7 @@ use protocol_api::{TrashEntry, TrashList, TrashRequest};
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
 
-pub(super) fn listing(location: &BucketPrefix) -> ApiRequest {
+pub(crate) fn listing(location: &BucketPrefix) -> ApiRequest {
     let path = format!("trash/{}", segment(&location.bucket));
     ApiRequest::get(path, format!("list the trash of {location}"))
 }
@@ -18,13 +18,9 @@ pub(super) fn change(bucket: &str, body: &TrashRequest, operation: String) -> Ap
     ApiRequest::write(Method::POST, format!("trash/{}", segment(bucket)), operation).json(body)
 }
 
-fn is_folder(location: &BucketPrefix) -> bool {
-    location.prefix.is_empty() || location.prefix.ends_with('/')
-}
-
 /// Rejects a folder without `--recursive`. The error is a usage message.
 pub(super) fn check_target(location: &BucketPrefix, is_recursive: bool) -> Result<(), String> {
-    if is_folder(location) && !is_recursive {
+    if location.is_folder() && !is_recursive {
         return Err("it is a folder; use --recursive".to_owned());
     }
     Ok(())
@@ -39,7 +35,7 @@ pub(super) async fn fetch<T: Page>(
     is_recursive: bool,
 ) -> Result<Vec<T>, Fault> {
     let (mut found, mut prefix) = (Vec::new(), location.prefix.clone());
-    if !is_folder(location) {
+    if !location.is_folder() {
         // A key sorts first among those that start with it.
         let exact = request.clone().parameter("prefix", &prefix).parameter("limit", 1);
         match exact.send(endpoints).await {
@@ -62,7 +58,7 @@ pub(super) async fn fetch<T: Page>(
 /// Returns whether a key from [`fetch`] was asked for, so that `a` never includes `ab`.
 pub(super) fn covers(location: &BucketPrefix, is_recursive: bool, key: &str) -> bool {
     key.strip_prefix(&location.prefix).is_some_and(|rest| {
-        rest.is_empty() || (is_recursive && (is_folder(location) || rest.starts_with('/')))
+        rest.is_empty() || (is_recursive && (location.is_folder() || rest.starts_with('/')))
     })
 }
 

@@ -1,9 +1,10 @@
-//! `shoal ls --deleted`: lists the trash of one folder, or all of the user's deletions.
+//! Lists the trash of one folder, or all of the user's deletions.
 
 use cli_base::failure::Failure;
 use cli_base::output::{self, JsonRows};
 use cli_base::target::BucketPrefix;
 use cli_client::endpoint::Endpoints;
+use cli_client::home::whoami;
 use cli_client::listing::Pages;
 use cli_client::request::ApiRequest;
 use cli_client::shared::{is_folder, received};
@@ -12,42 +13,45 @@ use protocol_base::{Fault, Kind};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::account::whoami;
 use super::suggest;
 use super::trash::listing;
-use crate::args::List;
 use crate::render::listing::{LongTable, Totals};
 
-/// Prints the deleted objects in `location`, or else all of the user's.
-pub(super) async fn run(
+/// Which rows of the trash to list.
+#[derive(Debug, Default)]
+pub(crate) struct Selection {
+    pub(crate) is_recursive: bool,
+    /// Whether a path without a final slash also selects longer names.
+    pub(crate) is_prefix: bool,
+    pub(crate) limit: Option<u64>,
+    pub(crate) after: Option<String>,
+}
+
+pub(crate) async fn at(
     endpoints: &Endpoints,
-    location: Option<&BucketPrefix>,
-    args: &List,
+    location: &BucketPrefix,
+    selection: Selection,
     json: bool,
 ) -> Result<(), Failure> {
-    let mut printer = Printer::new(json, location.is_none());
-    let Some(location) = location else {
-        if args.limit.is_some() || args.after.is_some() {
-            let detail = "with --deleted, --limit and --after need a bucket";
-            return Err(Fault::new(Kind::Invalid, detail).into());
-        }
-        list_own(endpoints, &mut printer).await?;
-        return printer.finish(Value::Null);
-    };
+    let Selection { is_recursive, is_prefix, limit, after } = selection;
+    let mut printer = Printer::new(json, false);
+    let is_file = !is_prefix && !location.is_folder();
     let request = listing(location)
         .parameter("prefix", &location.prefix)
-        .parameter_if("delimiter", (!args.recursive).then_some("/"));
-    let mut pages = Pages::new(endpoints, request, args.limit, args.after.clone());
-    while let Some(page) = pages.next().await? {
+        .parameter_if("delimiter", (!is_recursive && !is_file).then_some("/"));
+    // A key sorts first among those that start with it.
+    let mut pages = Pages::new(endpoints, request, if is_file { Some(1) } else { limit }, after);
+    while let Some(mut page) = pages.next::<TrashList>().await? {
+        page.objects.retain(|entry| !is_file || entry.key == location.prefix);
         printer.add(&location.bucket, page)?;
     }
-    printer.finish(pages.cursor())?;
-    if json { Ok(()) } else { pages.print_cursor() }
+    printer.finish(if is_file { Value::Null } else { pages.cursor() })?;
+    if json || is_file { Ok(()) } else { pages.print_cursor() }
 }
 
 /// Lists the trash of the user's buckets, and what they deleted in other places.
-async fn list_own(endpoints: &Endpoints, printer: &mut Printer) -> Result<(), Failure> {
-    let user = whoami(endpoints).await?.name;
+pub(crate) async fn own(endpoints: &Endpoints, json: bool) -> Result<(), Failure> {
+    let (user, mut printer) = (whoami(endpoints).await?.name, Printer::new(json, true));
     for (place, is_own) in writable_places(endpoints, &user).await? {
         let request = listing(&place).parameter("prefix", &place.prefix);
         let mut pages = Pages::new(endpoints, request, None, None);
@@ -67,7 +71,7 @@ async fn list_own(endpoints: &Endpoints, printer: &mut Printer) -> Result<(), Fa
             }
         }
     }
-    Ok(())
+    printer.finish(Value::Null)
 }
 
 /// Returns the buckets and shared folders in which `user` can delete, and whether they own each.

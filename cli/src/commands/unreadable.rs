@@ -2,30 +2,72 @@
 
 use cli_base::failure::Failure;
 use cli_base::output::{self, JsonRows};
+use cli_base::target::BucketPrefix;
 use cli_client::endpoint::Endpoints;
 use cli_client::request::ApiRequest;
 use protocol_api::{RetriedPage, UnreadableFile, UnreadablePage};
+use protocol_base::Fault;
 use reqwest::Method;
 use serde_json::json;
 
 use crate::args::unreadable::Unreadable;
+use crate::paths::{Place, Prefer, Resolver, Use};
+
+/// The files that the user asks about.
+struct Selection<'a> {
+    endpoints: &'a Endpoints,
+    target: Option<BucketPrefix>,
+    all_homes: bool,
+}
 
 pub(super) async fn run(
-    endpoints: &Endpoints,
+    paths: &Resolver<'_>,
     args: &Unreadable,
     json: bool,
 ) -> Result<(), Failure> {
-    if args.retry { retry(endpoints, args, json).await } else { list(endpoints, args, json).await }
+    let mut target = None;
+    if let Some(path) = &args.target {
+        let place = Place::Stored(paths.stored(path, Use::List).await?);
+        target = Some(paths.find_at(&place, Prefer::File).await?.location());
+    }
+    let selection = &Selection { endpoints: paths.endpoints, target, all_homes: args.all_homes };
+    if args.retry { retry(selection, json).await } else { list(selection, json).await }
 }
 
-async fn list(endpoints: &Endpoints, args: &Unreadable, json: bool) -> Result<(), Failure> {
+impl Selection<'_> {
+    /// The peer selects a bucket or one file, but no folder.
+    fn narrow(&self, request: ApiRequest, key: Option<&str>, after: Option<String>) -> ApiRequest {
+        request
+            .parameter_if("bucket", self.target.as_ref().map(|it| &it.bucket))
+            .parameter_if("key", key)
+            .parameter_if("homes", self.all_homes.then_some("all"))
+            .parameter_if("after", after)
+    }
+
+    async fn page(&self, after: Option<String>) -> Result<UnreadablePage, Fault> {
+        let key = self.target.as_ref().filter(|it| !it.is_folder()).map(|it| it.prefix.as_str());
+        let request = ApiRequest::get("text-failures", "list the unreadable files");
+        let mut page: UnreadablePage =
+            self.narrow(request, key, after).send(self.endpoints).await?;
+        page.files
+            .retain(|file| self.target.as_ref().is_none_or(|it| file.key.starts_with(&it.prefix)));
+        Ok(page)
+    }
+
+    async fn retry(&self, key: Option<&str>, after: Option<String>) -> Result<RetriedPage, Fault> {
+        let request =
+            ApiRequest::write(Method::POST, "text-failures/retry", "read the files again");
+        self.narrow(request, key, after).send(self.endpoints).await
+    }
+}
+
+async fn list(selection: &Selection<'_>, json: bool) -> Result<(), Failure> {
     let mut rows = JsonRows::open("files");
     let mut after = None;
     let mut is_empty = true;
     let mut is_building = false;
     loop {
-        let request = ApiRequest::get("text-failures", "list the unreadable files");
-        let page: UnreadablePage = select(request, args, after).send(endpoints).await?;
+        let page = selection.page(after).await?;
         if json {
             rows.rows(&page.files)?;
         } else {
@@ -51,15 +93,20 @@ async fn list(endpoints: &Endpoints, args: &Unreadable, json: bool) -> Result<()
     Ok(())
 }
 
-async fn retry(endpoints: &Endpoints, args: &Unreadable, json: bool) -> Result<(), Failure> {
-    let mut after = None;
-    let mut retried = 0;
+async fn retry(selection: &Selection<'_>, json: bool) -> Result<(), Failure> {
+    let (mut after, mut retried) = (None, 0);
     loop {
-        let request =
-            ApiRequest::write(Method::POST, "text-failures/retry", "read the files again");
-        let page: RetriedPage = select(request, args, after).send(endpoints).await?;
-        retried += page.retried;
-        after = page.next;
+        after = if selection.target.as_ref().is_none_or(|it| it.prefix.is_empty()) {
+            let page = selection.retry(None, after).await?;
+            retried += page.retried;
+            page.next
+        } else {
+            let page = selection.page(after).await?;
+            for file in page.files.iter().filter(|file| file.can_retry) {
+                retried += selection.retry(Some(&file.key), None).await?.retried;
+            }
+            page.next
+        };
         if after.is_none() {
             break;
         }
@@ -70,13 +117,4 @@ async fn retry(endpoints: &Endpoints, args: &Unreadable, json: bool) -> Result<(
         1 => output::line("Reading 1 file again in the background."),
         _ => output::line(&format!("Reading {retried} files again in the background.")),
     }
-}
-
-fn select(request: ApiRequest, args: &Unreadable, after: Option<String>) -> ApiRequest {
-    let target = args.target.as_ref();
-    request
-        .parameter_if("bucket", target.map(|it| &it.bucket))
-        .parameter_if("key", target.map(|it| &it.prefix).filter(|key| !key.is_empty()))
-        .parameter_if("homes", args.all_homes.then_some("all"))
-        .parameter_if("after", after)
 }

@@ -1,21 +1,22 @@
-//! `shoal upload` and `shoal update`: store files, directories or standard input, and replace an
-//! object's content.
+//! `shoal upload`: stores files, directories or standard input.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use cli_base::failure::{Failure, io_fault};
-use cli_base::output::{self, Progress};
+use cli_base::output;
 use cli_base::pattern::Pattern;
-use cli_base::target::{BucketPrefix, Destination, Name};
+use cli_base::target::{BucketPrefix, Name, RemotePath};
 use cli_client::endpoint::Endpoints;
-use cli_client::home;
-use cli_client::metadata::{cid_of, read_for_update, read_object};
+use cli_client::metadata::read_object;
+use cli_client::request::ApiRequest;
 use cli_client::request::Preconditions;
+use cli_sync::{is_identical, replacing};
 use cli_transfer::JOBS_DEFAULT;
 use cli_transfer::filter::Filter;
 use cli_transfer::ordered::in_order;
+use cli_transfer::remote::RemoteFile;
 use cli_transfer::report::Report;
 use cli_transfer::scan::{Role, Scan, VANISHED};
 use cli_transfer::symlink::Signer;
@@ -24,53 +25,105 @@ use cli_transfer::upload::source::Source;
 use cli_transfer::upload::store::{Uploader, with_live_file};
 use cli_transfer::upload::tree::{self, TreeObject};
 use futures::stream::{self, StreamExt};
-use protocol_api::Object;
-use protocol_base::{Codec, Fault, Kind};
-use protocol_metadata::metadata::DIRECTORY_TYPE;
+use protocol_api::{ClusterSettings, Object};
+use protocol_base::dag::Root;
+use protocol_base::{Fault, Kind};
 
-use crate::args::{Update, Upload};
-use crate::commands::object::UPDATE_ATTEMPTS_MAX;
-use crate::commands::path_advice;
+use crate::args::Upload;
+use crate::commands::suggest;
+use crate::paths::{Resolver, Use, name_of};
 use crate::render::totals::Totals;
 use crate::render::{self, ObjectRow};
 
 /// Uploads every path. Prints everything that was stored, even if something else failed.
-pub(crate) async fn run(endpoints: &Endpoints, args: &Upload, json: bool) -> Result<(), Failure> {
+pub(crate) async fn run(paths: &Resolver<'_>, args: &Upload, json: bool) -> Result<(), Failure> {
+    let endpoints = paths.endpoints;
+    let to = Box::pin(destination(paths, args)).await?;
     if args.labels.public {
-        let check = async {
-            let mut files = args.paths.iter().filter(|path| path.as_os_str() != "-");
-            files.try_for_each(|path| {
-                path.symlink_metadata()
-                    .map(drop)
-                    .map_err(|error| io_fault("cannot read", path, &error))
-            })
-        };
-        super::audience::settle(endpoints, args.labels.audience, check).await?;
+        super::audience::settle(endpoints, args.labels.audience, async { Ok(()) }).await?;
     }
     let report = &Report::new(args.keep_going);
     let (labels, conditions) =
         (&Labels::from(&args.labels), &Preconditions::from(&args.conditions));
     let mut command =
         UploadCommand { endpoints, args, labels, conditions, report, rows: json.then(Vec::new) };
-    match &args.to {
+    match &to {
         Some(to) if args.tree => command.tree(to).await.unwrap_or_else(|fault| report.fail(fault)),
         Some(to) => command.objects(to).await.unwrap_or_else(|fault| report.fail(fault)),
         None => {
             for path in args.paths.iter().take_while(|_| !report.is_stopped()) {
                 command.content(path).await.unwrap_or_else(|fault| report.fail(fault));
             }
-            if output::is_terminal() && !json && report.status().is_ok() {
-                let home = home::fetch(endpoints, false).await.ok().and_then(|home| home.bucket);
-                report.warn(&format!(
-                    "stored without a name, so it is in no folder and search cannot find it; `shoal ls --pinned` lists it; to name it, upload it with `--to {}/`",
-                    home.as_deref().unwrap_or("BUCKET")
-                ));
-            }
         }
     }
     report.finish_progress();
     report.warn_of_exclusions();
+    if let Some(replicas) = args.storage.replicas {
+        note_replicas(endpoints, replicas).await;
+    }
     report.status().and(command.rows.map_or(Ok(()), |rows| output::json(&rows)))
+}
+
+/// Checks the local paths, and returns where they go: `None` for pins, and a final slash for a folder
+/// in which each keeps its name.
+async fn destination(paths: &Resolver<'_>, args: &Upload) -> Result<Option<BucketPrefix>, Fault> {
+    let is_file = |path: &PathBuf| path.as_os_str() != "-" && path.is_file();
+    for path in args.paths.iter().filter(|path| path.as_os_str() != "-") {
+        let Err(error) = path.symlink_metadata() else { continue };
+        let mut fault = io_fault("cannot read", path, &error);
+        if args.to.is_none() && args.paths.len() > 1 && Some(path) == args.paths.last() {
+            let with_option = suggest::edited(|words| {
+                let at = words.iter().rposition(|word| Path::new(word) == path);
+                at.into_iter().for_each(|at| words.insert(at, "--to".to_owned()));
+            });
+            fault
+                .detail
+                .extend(with_option.map(|it| format!("; if it is the destination, run `{it}`")));
+            return Err(fault);
+        } else if !args.keep_going || args.labels.public {
+            return Err(fault);
+        }
+    }
+    let Some(to) = &args.to else {
+        if args.pin {
+            return Ok(None);
+        } else if let Some(path) =
+            args.paths.iter().find(|it| !is_file(it) && (it.exists() || it.as_os_str() == "-"))
+        {
+            let reason = "a directory or a stream needs --to, such as `--to .` for your home, or --pin to store it by CID alone";
+            return Err(invalid(path, reason));
+        }
+        let home = paths.stored(&RemotePath::home(), Use::WriteFolder).await?;
+        if paths
+            .bucket(&home.bucket)
+            .await?
+            .is_some_and(|it| it.public || it.public_read || it.public_access)
+        {
+            return Err(invalid(
+                &args.paths[0],
+                "your whole home is public; add `--to .`, or --pin to store it by CID alone",
+            ));
+        }
+        return Ok(Some(home));
+    };
+    Ok(Some(match args.paths.as_slice() {
+        [_] if args.tree => paths.stored(to, Use::WriteFile).await?,
+        [path] if path.as_os_str() == "-" || !path.is_dir() => paths.destination(to).await?,
+        [_] => paths.stored(to, Use::WriteFolder).await?,
+        _ => paths.stored(to, Use::WriteFolder).await?.to_folder(),
+    }))
+}
+
+async fn note_replicas(endpoints: &Endpoints, replicas: u8) {
+    let request = ApiRequest::get("cluster/settings", "read the cluster's settings");
+    if let Ok(ClusterSettings { replicas: factor, .. }) = request.send(endpoints).await
+        && factor != replicas
+    {
+        let command = suggest::command(&["cluster", "config", "--replicas", &replicas.to_string()]);
+        output::warning(&format!(
+            "repair soon returns to the cluster's replication factor of {factor}; to change that for all files, run `{command}`"
+        ));
+    }
 }
 
 struct UploadCommand<'a> {
@@ -140,10 +193,10 @@ impl UploadCommand<'_> {
     }
 
     /// Stores one directory as a single object.
-    async fn tree(&mut self, to: &Destination) -> Result<(), Fault> {
+    async fn tree(&mut self, to: &BucketPrefix) -> Result<(), Fault> {
         let Self { endpoints, args, labels, conditions, report, .. } = *self;
-        let ([path], Destination::Name(name)) = (args.paths.as_slice(), to) else {
-            let reason = "--tree needs one directory, and --to BUCKET/KEY without a trailing slash";
+        let ([path], false) = (args.paths.as_slice(), to.is_folder()) else {
+            let reason = "--tree needs one directory, and --to NAME without a final slash";
             return Err(invalid(&args.paths[0], reason));
         };
         if !path.metadata().map_err(|error| io_fault("cannot read", path, &error))?.is_dir() {
@@ -154,7 +207,7 @@ impl UploadCommand<'_> {
         let bytes = scan.files().map(|(_, bytes)| bytes).sum();
         let progress = &report.start_progress(&label, Some(bytes));
         let uploader = Uploader { endpoints, storage: args.storage.into(), progress };
-        let target = TreeObject { name, labels, conditions };
+        let target = TreeObject { name: &name_of(to)?, labels, conditions };
         let stored = tree::upload(uploader, path, &scan, report, Some(target)).await?;
         let Some((root, Some(object))) = stored else { return Ok(()) };
         match &mut self.rows {
@@ -174,8 +227,9 @@ impl UploadCommand<'_> {
         Ok(())
     }
 
-    async fn objects(&mut self, to: &Destination) -> Result<(), Fault> {
+    async fn objects(&mut self, to: &BucketPrefix) -> Result<(), Fault> {
         let Self { endpoints, args, labels, conditions, report, .. } = *self;
+        let replaces_any = args.force || !conditions.is_empty();
         let Plan { files: plan, folders, signer } = self.plan(to).await?;
         let label = match plan.as_slice() {
             [only] => only.path.display().to_string(),
@@ -189,10 +243,12 @@ impl UploadCommand<'_> {
         let (is_stopped, totals) = (Cell::new(report.is_stopped()), Totals::to("Uploaded"));
         let upload = async |file: &PlannedFile| {
             let put = async |source: &Source| {
-                if !args.force && !file.is_in_tree && source.is_empty_stream() {
+                if !replaces_any && (file.is_in_tree || to.is_folder()) {
+                    return Box::pin(put_unless_different(uploader, source, file, labels)).await;
+                } else if !args.force && source.is_empty_stream() {
                     match read_object(endpoints, &file.name, None).await {
                         Err(fault) if fault.kind == Kind::NotFound => {}
-                        object => refuse_empty_input(&file.name, &object?)?,
+                        object => source.check_replaces(&file.name, &object?)?,
                     }
                 }
                 uploader.put(source, &file.name, labels, conditions).await
@@ -220,7 +276,10 @@ impl UploadCommand<'_> {
                     dag_bytes: Some(root.dag_bytes),
                     ..ObjectRow::of(object)
                 }),
-                (Ok(Some((_, object))), None) => {
+                (Ok(Some((root, object))), None) => {
+                    if args.to.is_none() && !output::shows_ids() {
+                        report.line(&format!("{}  {}", root.cid, file.path.display()));
+                    }
                     render::line_or_total(&object, &totals).iter().for_each(|it| report.line(it));
                 }
                 (Ok(None), _) => report.skip(&file.path.display(), VANISHED),
@@ -228,15 +287,11 @@ impl UploadCommand<'_> {
             }
         }
         report.finish_progress();
-        drop(totals);
-        if let ([file], Ok(())) = (plan.as_slice(), report.status()) {
-            path_advice::check_destination(endpoints, &file.name, &file.path).await;
-        }
         Ok(())
     }
 
     /// Gives every file its key before anything is sent.
-    async fn plan(&self, to: &Destination) -> Result<Plan, Fault> {
+    async fn plan(&self, to: &BucketPrefix) -> Result<Plan, Fault> {
         self.labels.validate().map_err(|reason| invalid(&self.args.paths[0], &reason))?;
         let mut plan = Plan::default();
         for path in self.args.paths.iter().take_while(|_| !self.report.is_stopped()) {
@@ -259,19 +314,19 @@ impl UploadCommand<'_> {
         Ok(plan)
     }
 
-    async fn plan_path(&self, path: &Path, to: &Destination, plan: &mut Plan) -> Result<(), Fault> {
+    async fn plan_path(
+        &self,
+        path: &Path,
+        to: &BucketPrefix,
+        plan: &mut Plan,
+    ) -> Result<(), Fault> {
         let invalid = |reason: String| invalid(path, &reason);
         let is_stdin = path == Path::new("-");
-        let (mut location, is_exact) = match to.clone() {
-            Destination::Name(Name { bucket, key }) => {
-                (BucketPrefix { bucket, prefix: key }, self.args.paths.len() == 1)
-            }
-            Destination::Prefix(location) => (location, false),
-        };
+        let (mut location, is_exact) = (to.clone(), !to.is_folder());
         // A path without a file name, such as `.`, stands for its contents.
         if !is_exact && let Some(file_name) = path.file_name() {
             if is_stdin {
-                return Err(invalid("standard input has no file name; use --to BUCKET/KEY".into()));
+                return Err(invalid("standard input has no file name; name one with --to".into()));
             }
             let file_name = file_name.to_str().ok_or("its name is not UTF-8".to_owned());
             location.prefix = file_name.and_then(|name| location.join(name)).map_err(invalid)?.key;
@@ -329,55 +384,36 @@ impl UploadCommand<'_> {
     }
 }
 
-/// A command that fails writes nothing to its pipe, which must not replace the file that it was to renew.
-fn refuse_empty_input(name: &Name, current: &Object) -> Result<(), Fault> {
-    if current.size == 0 {
-        return Ok(());
+/// Stores a file in a folder, unless a different one has its name. The user may not know what the folder holds.
+async fn put_unless_different(
+    uploader: Uploader<'_>,
+    source: &Source,
+    file: &PlannedFile,
+    labels: &Labels,
+) -> Result<(Root, Object), Fault> {
+    let PlannedFile { path, name, is_symlink, .. } = file;
+    match uploader.put(source, name, labels, &Preconditions::absent()).await {
+        Err(fault) if fault.kind == Kind::Precondition => {}
+        stored => return stored,
     }
-    let detail =
-        format!("cannot replace {name}: the input is empty; add --force to empty the file");
-    Err(Fault::new(Kind::Conflict, detail))
+    let current = RemoteFile::of(name, &read_object(uploader.endpoints, name, None).await?)?;
+    let is_same = match is_symlink {
+        true => current.is_symlink && source.root()?.cid == current.cid,
+        false => {
+            source.is_rereadable() && is_identical(uploader.endpoints, path, name, &current).await?
+        }
+    };
+    if !is_same {
+        let detail = format!(
+            "cannot upload {}: {name} is a different file; add --force to replace it",
+            path.display()
+        );
+        return Err(Fault::new(Kind::Conflict, detail));
+    }
+    // The labels may differ, and the cluster may have lost the content.
+    uploader.put(source, name, labels, &replacing(Some(&current.version))).await
 }
 
 fn invalid(path: &Path, reason: &str) -> Fault {
     Fault::new(Kind::Invalid, format!("cannot upload {}: {reason}", path.display()))
-}
-
-/// Replaces the content of an existing object. Keeps its labels, including concurrent changes.
-pub(crate) async fn update(
-    endpoints: &Endpoints,
-    args: &Update,
-    json: bool,
-) -> Result<(), Failure> {
-    let Update { path, name, if_match, force, storage } = args;
-    let source = Source::open(path).await?;
-    let mut attempt = 1;
-    loop {
-        let (before, version) = read_for_update(endpoints, name, if_match.as_ref()).await?;
-        if before.content_type == DIRECTORY_TYPE && cid_of(name, &before)?.codec() == Codec::DagPb {
-            let detail =
-                format!("cannot update {name}: it is a directory; use `shoal upload --tree`");
-            return Err(Fault::new(Kind::Invalid, detail).into());
-        }
-        if !force && source.is_empty_stream() {
-            refuse_empty_input(name, &before)?;
-        }
-        let conditions = Preconditions { if_match: Some(version), ..Preconditions::default() };
-        let progress = &Progress::start(&source.name(), source.bytes());
-        let uploader = Uploader { endpoints, storage: (*storage).into(), progress };
-        let stored = uploader.put(&source, name, &Labels::of(before), &conditions).await;
-        progress.finish();
-        match stored {
-            Ok((_, object)) => return render::object(object, Totals::of("Updated"), json),
-            Err(fault) if fault.kind != Kind::Precondition => return Err(fault.into()),
-            Err(_) if !source.is_rereadable() => {
-                let detail = format!(
-                    "cannot replace {name}: it was modified concurrently and the input cannot be read twice; nothing was replaced; run the command again"
-                );
-                return Err(Fault::new(Kind::Precondition, detail).into());
-            }
-            Err(_) if attempt < UPDATE_ATTEMPTS_MAX => attempt += 1,
-            Err(fault) => return Err(fault.into()),
-        }
-    }
 }

@@ -2,20 +2,17 @@
 #![expect(clippy::disallowed_methods, reason = "the client waits in real time")]
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::slice;
 use std::time::Duration;
 
 use cli_base::output;
-use cli_base::target::segment;
+use cli_base::target::{BucketPrefix, segment};
 use cli_client::endpoint::Endpoints;
 use cli_client::request::ApiRequest;
-use cli_transfer::remote::Folder;
 use protocol_api::Bucket;
 use protocol_base::Kind;
 use tokio::time::{sleep, timeout};
 
-use super::{copy, suggest};
-use crate::args::Move;
+use super::suggest;
 
 /// How often a running command checks. It does so rarely while nothing is published.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -37,12 +34,13 @@ pub(super) async fn report<T>(
 /// Like [`report`], for `mv`. A notice about a moved folder suggests publishing its new name.
 pub(super) async fn report_move<T>(
     endpoints: &Endpoints,
-    args: &Move,
+    [from, to]: [&BucketPrefix; 2],
+    is_recursive: bool,
     command: impl Future<Output = T>,
 ) -> T {
-    let mut publications = Publications::of(endpoints, slice::from_ref(&args.from), args.recursive);
-    let paths = copy::old_and_new_path(&args.from, &args.to).ok().filter(|_| args.recursive);
-    publications.moved = paths.map(|(from, to)| [from, to].map(|it| Folder::new(it).to_string()));
+    let paths = [from.to_string()];
+    let mut publications = Publications::of(endpoints, &paths, is_recursive);
+    publications.moved = is_recursive.then(|| [from, to].map(|it| it.to_folder().to_string()));
     publications.watch(FirstRead::BeforeCommand, command).await
 }
 

@@ -9,11 +9,12 @@ use std::time::Duration;
 use cli_base::failure::Failure;
 use cli_base::output;
 use cli_client::changes::{Feed, FeedEvent, is_transient};
-use cli_client::endpoint::Endpoints;
 use protocol_api::{FeedReset, ObjectChange};
+use protocol_base::Kind;
 use serde_json::json;
 
 use crate::args::watch::WatchArgs;
+use crate::paths::{Place, Prefer, Resolver, Use};
 
 /// The pause after every endpoint has failed.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -22,12 +23,21 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 ///
 /// # Errors
 /// An error that retrying cannot fix, such as a removed bucket or a revoked token.
-pub(crate) async fn run(
-    endpoints: &Endpoints,
-    args: &WatchArgs,
-    json: bool,
-) -> Result<(), Failure> {
-    let location = &args.location;
+pub(crate) async fn run(paths: &Resolver<'_>, args: &WatchArgs, json: bool) -> Result<(), Failure> {
+    let endpoints = paths.endpoints;
+    let mut location = paths.stored(&args.location, Use::List).await?;
+    let mut only_key = None;
+    if !args.prefix && !location.is_folder() {
+        location = match paths.find_at(&Place::Stored(location.clone()), Prefer::Folder).await {
+            // The watched folder may have been deleted since the cursor.
+            Err(fault) if fault.kind == Kind::NotFound && args.cursor.is_some() => {
+                location.to_folder()
+            }
+            found => found?.location(),
+        };
+        only_key = Some(location.prefix.clone()).filter(|_| !location.is_folder());
+    }
+    let location = &location;
     let mut feed = match &args.cursor {
         Some(cursor) => Feed::resume(endpoints, location, cursor.clone()),
         None => Feed::start(endpoints, location).await?,
@@ -58,7 +68,9 @@ pub(crate) async fn run(
         }
         match event {
             FeedEvent::Changes(changes) => {
-                changes.iter().try_for_each(|it| print_change(&location.bucket, it, json))?;
+                let mut changes =
+                    changes.iter().filter(|it| only_key.as_ref().is_none_or(|key| *key == it.key));
+                changes.try_for_each(|it| print_change(&location.bucket, it, json))?;
             }
             FeedEvent::ListAgain(reset) => print_reset(&reset, json)?,
         }

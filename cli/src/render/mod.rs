@@ -44,7 +44,10 @@ pub(crate) struct ObjectRow {
     pub(crate) current: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) deleted: Option<bool>,
-    /// `file` or `directory`. Absent if the content was not inspected.
+    /// The number of files in a folder.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) files: Option<u64>,
+    /// `file`, `folder`, or `directory` for a tree. Absent if the content was not inspected.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) kind: Option<&'static str>,
     /// The path on this machine that was read or written.

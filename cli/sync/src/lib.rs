@@ -10,5 +10,6 @@ mod snapshot;
 pub mod two_way;
 mod watch;
 
+pub use self::remote::compare::is_identical;
 pub use self::remote::{Side, replacing};
 pub use self::watch::termination;

@@ -165,9 +165,9 @@ fn a_file_without_a_recorded_time_gets_that_of_its_upload() {
     for (metadata, time) in [(json!({}), 1_767_323_045), (json!({ "mtime": "1000" }), 1000)] {
         let f = crate::preserve::fixture(&metadata);
         serve(&f, &BTreeMap::new());
-        reply(&f, "buckets?", &json!({ "buckets": [summary("b", 0)] }));
-        reply(&f, "buckets/b", &summary("b", 0));
+        reply(&f, "buckets?", &json!({ "buckets": [summary("box", 0)] }));
+        reply(&f, "buckets/box", &summary("box", 0));
         assert_eq!(f.counts(&format!("{COPY} --preserve"), 0), [1, 0, 0, 0, 0]);
-        assert_eq!(f.path("usb/b/p/f").metadata().unwrap().mtime(), time);
+        assert_eq!(f.path("usb/box/p/f").metadata().unwrap().mtime(), time);
     }
 }

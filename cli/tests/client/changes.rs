@@ -10,7 +10,7 @@ const GONE: &str = r#"{"status":410,"kind":"conflict","reason":"peer_restarted",
 
 fn page(cursor: &str, changes: &[(&str, bool)]) -> String {
     let change = |(key, exists): &(&str, bool)| {
-        let stored = object("b", key, &json!({ "cid": "bafy", "size": 1 }), "text/plain");
+        let stored = object("box", key, &json!({ "cid": "bafy", "size": 1 }), "text/plain");
         let stored: Value = serde_json::from_str(&stored).unwrap();
         json!({ "key": key, "object": exists.then_some(stored) })
     };
@@ -19,7 +19,7 @@ fn page(cursor: &str, changes: &[(&str, bool)]) -> String {
 }
 
 fn script(peer: &FakePeer, cursor: &str, responses: &[(u16, &str)]) {
-    peer.script(&format!("GET /api/v1/changes/b?prefix=p&cursor={cursor}&"), responses);
+    peer.script(&format!("GET /api/v1/changes/box?prefix=p%2F&cursor={cursor}&"), responses);
 }
 
 /// Makes the command end with exit status 5 when it reaches `cursor`.
@@ -31,12 +31,13 @@ fn deny(peer: &FakePeer, cursor: &str) {
 #[test]
 fn prints_changes_and_continues_from_the_same_cursor_after_an_outage() {
     let f = Fixture::new();
-    f.peer.script("GET /api/v1/changes/b?", &[(200, &page("1", &[]))]);
+    f.remote(&["a"]);
+    f.peer.script("GET /api/v1/changes/box?", &[(200, &page("1", &[]))]);
     let changes = page("2", &[("p/a\x1b[2J", true), ("p/b", false)]);
     script(&f.peer, "1", &[(LOST, ""), (LOST, ""), (200, &changes)]);
     deny(&f.peer, "2");
-    let output = f.run("watch b/p");
-    assert_eq!(text(&output), "changed  b/p/a [2J\ndeleted  b/p/b\n");
+    let output = f.run("watch box/p");
+    assert_eq!(text(&output), "changed  box/p/a [2J\ndeleted  box/p/b\n");
     assert_eq!(output.status.code(), Some(5));
     let errors = String::from_utf8_lossy(&output.stderr);
     assert_eq!(errors.matches("retrying").count(), 1, "{errors}");
@@ -45,11 +46,11 @@ fn prints_changes_and_continues_from_the_same_cursor_after_an_outage() {
 #[test]
 fn json_reports_a_reset_before_the_new_cursor() {
     let f = Fixture::new();
-    f.peer.script("GET /api/v1/changes/b?", &[(200, &page("5", &[]))]);
+    f.peer.script("GET /api/v1/changes/box?", &[(200, &page("5", &[]))]);
     script(&f.peer, "1", &[(410, GONE)]);
     script(&f.peer, "5", &[(200, &page("6", &[("p/b", false)]))]);
     deny(&f.peer, "6");
-    let output = f.run("watch b/p --cursor 1 --json");
+    let output = f.run("watch box/p --cursor 1 --json");
     assert_exit(&output, 5, "no longer allowed");
     let rows: Vec<Value> =
         text(&output).lines().map(|line| serde_json::from_str(line).unwrap()).collect();
@@ -57,7 +58,7 @@ fn json_reports_a_reset_before_the_new_cursor() {
         json!({ "event": "cursor", "cursor": "1" }),
         json!({ "event": "reset", "reason": "peer_restarted", "detail": "old" }),
         json!({ "event": "cursor", "cursor": "5" }),
-        json!({ "event": "deleted", "bucket": "b", "key": "p/b", "object": null }),
+        json!({ "event": "deleted", "bucket": "box", "key": "p/b", "object": null }),
         json!({ "event": "cursor", "cursor": "6" }),
     ];
     assert_eq!(rows, expected);
@@ -69,14 +70,15 @@ fn another_peer_continues_a_cursor_that_a_restarted_one_cannot() {
     script(&f.peer, "1", &[(410, GONE)]);
     script(&other, "1", &[(200, &page("2", &[("p/a", true)]))]);
     deny(&f.peer, "2");
-    let output = shoal(&[&f.peer.url, &other.url], &["watch", "b/p", "--cursor", "1"], &f.path(""));
-    assert_eq!(text(&output), "changed  b/p/a\n");
+    let output =
+        shoal(&[&f.peer.url, &other.url], &["watch", "box/p", "--cursor", "1"], &f.path(""));
+    assert_eq!(text(&output), "changed  box/p/a\n");
 }
 
 #[test]
 fn a_missing_bucket_ends_the_command() {
     let f = Fixture::new();
-    let (status, problem) = refused(404, "not_found", "bucket b does not exist");
-    f.peer.script("GET /api/v1/changes/b?", &[(status, &problem)]);
-    assert_exit(&f.run("watch b"), 3, "bucket b does not exist");
+    let (status, problem) = refused(404, "not_found", "bucket box does not exist");
+    f.peer.script("GET /api/v1/changes/box?", &[(status, &problem)]);
+    assert_exit(&f.run("watch box"), 3, "bucket box does not exist");
 }

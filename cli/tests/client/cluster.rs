@@ -220,5 +220,5 @@ fn single_copies_are_reported_by_uploads_status_and_drains() {
     for name in ["a", "b"] {
         fs::write(home.path().join(name), name).unwrap();
     }
-    assert_exit(&run(&["upload", "a", "b"]), 0, "new files have one copy");
+    assert_exit(&run(&["upload", "--pin", "a", "b"]), 0, "new files have one copy");
 }

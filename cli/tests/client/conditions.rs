@@ -10,13 +10,13 @@ use tempfile::TempDir;
 use crate::fake::{FakePeer, object, problem};
 use crate::{assert_exit, command, home, shoal};
 
-const GET_METADATA: &str = "GET /api/v1/objects/b/k?meta";
-const SET: &str = "POST /api/v1/objects/b/k";
-const PUT: &str = "PUT /api/v1/objects/b/k";
+const GET_METADATA: &str = "GET /api/v1/objects/box/k?meta";
+const SET: &str = "POST /api/v1/objects/box/k";
+const PUT: &str = "PUT /api/v1/objects/box/k";
 
 /// Returns the JSON of an object version whose tag `a` has the given value.
 fn version_json(version: u64, cid: Cid, a: &str) -> String {
-    let text = object("b", "k", &json!({ "cid": cid.to_string(), "size": 3 }), "text/plain");
+    let text = object("box", "k", &json!({ "cid": cid.to_string(), "size": 3 }), "text/plain");
     let mut object: Value = serde_json::from_str(&text).unwrap();
     object["version"] = json!(version.to_string());
     object["tags"]["a"] = json!(a);
@@ -79,7 +79,7 @@ fn update_keeps_concurrently_changed_labels() {
         &[(200, &version_json(7, *old, "1")), (200, &version_json(8, *old, "2"))],
     );
     peer.script(PUT, &[(412, &precondition_failed()), (200, &version_json(9, *new, "2"))]);
-    assert_exit(&fixture.run(&["update", "in", "b/k"]), 0, "");
+    assert_exit(&fixture.run(&["update", "in", "box/k"]), 0, "");
     assert_eq!(fixture.writes(PUT), pairs(&[("1", "7"), ("2", "8")]));
     let ids: Vec<_> = peer
         .recorded(PUT)
@@ -94,7 +94,7 @@ fn update_fails_after_repeated_conflicts() {
     let fixture = UpdateFixture::new();
     fixture.peer.script(GET_METADATA, &[(200, &version_json(7, fixture.old, "1"))]);
     fixture.peer.script(PUT, &[(412, &precondition_failed())]);
-    assert_exit(&fixture.run(&["update", "in", "b/k"]), 4, "the object is at version 8");
+    assert_exit(&fixture.run(&["update", "in", "box/k"]), 4, "the object is at version 8");
     assert_eq!(fixture.writes(PUT).len(), 8);
 }
 
@@ -104,7 +104,7 @@ fn update_from_standard_input_reports_a_conflict() {
     fixture.peer.script(GET_METADATA, &[(200, &version_json(7, fixture.old, "1"))]);
     fixture.peer.script(PUT, &[(412, &precondition_failed())]);
     let stdin = fs::File::open(fixture.home.path().join("in")).unwrap();
-    let mut update = command(&[&fixture.peer.url], &["update", "-", "b/k"], fixture.home.path());
+    let mut update = command(&[&fixture.peer.url], &["update", "-", "box/k"], fixture.home.path());
     let failed = update.stdin(stdin).output().unwrap();
     assert_exit(&failed, 4, "nothing was replaced; run the command again");
     assert_eq!(fixture.writes(PUT), pairs(&[("1", "7")]));
@@ -115,7 +115,7 @@ fn conditional_update_keeps_the_labels_of_the_matching_version() {
     let fixture = UpdateFixture::new();
     let UpdateFixture { peer, old, new, .. } = &fixture;
     peer.script(GET_METADATA, &[(200, &version_json(7, *old, "1"))]);
-    let failed = fixture.run(&["update", "in", "b/k", "--if-match", "5"]);
+    let failed = fixture.run(&["update", "in", "box/k", "--if-match", "5"]);
     assert_exit(&failed, 4, "it is at version 7");
     assert!(fixture.writes(PUT).is_empty(), "no byte is sent");
     // A CID precondition still holds after the tags change.
@@ -124,7 +124,7 @@ fn conditional_update_keeps_the_labels_of_the_matching_version() {
         &[(200, &version_json(7, *old, "1")), (200, &version_json(8, *old, "2"))],
     );
     peer.script(PUT, &[(412, &precondition_failed()), (200, &version_json(9, *new, "2"))]);
-    let by_content = ["update", "in", "b/k", "--if-match", &old.to_string()];
+    let by_content = ["update", "in", "box/k", "--if-match", &old.to_string()];
     assert_exit(&fixture.run(&by_content), 0, "");
     assert_eq!(fixture.writes(PUT), pairs(&[("1", "7"), ("2", "8")]));
     // It fails after the content changes.
@@ -139,7 +139,7 @@ fn conditional_update_keeps_the_labels_of_the_matching_version() {
         GET_METADATA,
         &[(200, &version_json(7, *old, "1")), (200, &version_json(8, *old, "2"))],
     );
-    let by_version = ["update", "in", "b/k", "--if-match", "7"];
+    let by_version = ["update", "in", "box/k", "--if-match", "7"];
     assert_exit(&fixture.run(&by_version), 4, "it is at version 8");
     assert_eq!(fixture.writes(PUT)[2..], pairs(&[("1", "7"), ("1", "7")]));
 }
@@ -150,11 +150,11 @@ fn tag_honours_preconditions() {
     let UpdateFixture { peer, old, new, .. } = &fixture;
     peer.script(GET_METADATA, &[(200, &version_json(7, *old, "1"))]);
     peer.script(SET, &[(200, &version_json(8, *old, "1"))]);
-    assert_exit(&fixture.run(&["tag", "b/k", "c=3", "--if-match", "7"]), 0, "");
+    assert_exit(&fixture.run(&["tag", "box/k", "c=3", "--if-match", "7"]), 0, "");
     assert_eq!(fixture.writes(SET), pairs(&[("1", "7")]));
-    let failed = fixture.run(&["tag", "b/k", "c=3", "--if-match", "6"]);
+    let failed = fixture.run(&["tag", "box/k", "c=3", "--if-match", "6"]);
     assert_exit(&failed, 4, "it is at version 7");
-    assert_exit(&fixture.run(&["tag", "b/k", "--if-match", &new.to_string()]), 4, "version 7");
+    assert_exit(&fixture.run(&["tag", "box/k", "--if-match", &new.to_string()]), 4, "version 7");
     assert_eq!(fixture.writes(SET).len(), 1, "nothing is set");
     // With a CID precondition, while another client sets a tag.
     peer.script(
@@ -162,7 +162,7 @@ fn tag_honours_preconditions() {
         &[(200, &version_json(7, *old, "1")), (200, &version_json(8, *old, "2"))],
     );
     peer.script(SET, &[(412, &precondition_failed()), (200, &version_json(9, *old, "2"))]);
-    let by_content = ["tag", "b/k", "c=3", "--if-match", &old.to_string()];
+    let by_content = ["tag", "box/k", "c=3", "--if-match", &old.to_string()];
     assert_exit(&fixture.run(&by_content), 0, "");
     assert_eq!(fixture.writes(SET)[1..], pairs(&[("1", "7"), ("2", "8")]));
 }

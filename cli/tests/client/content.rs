@@ -27,7 +27,7 @@ fn files_match_reference_cids_and_round_trip() {
     for (count, cid) in vectors {
         let bytes = bytes_of(u32::try_from(count).unwrap(), count);
         fs::write(home.path().join("in"), &bytes).unwrap();
-        let uploaded = shoal(&[&peer.url], &["upload", "in"], home.path());
+        let uploaded = shoal(&[&peer.url], &["upload", "--pin", "in"], home.path());
         assert_exit(&uploaded, 0, "");
         assert_eq!(text(&uploaded), format!("{cid}  in\n"));
         // No progress is printed to a pipe.
@@ -52,7 +52,7 @@ fn directories_match_reference_cids() {
         let (peer, home) = (FakePeer::start(), home());
         fs::create_dir(home.path().join("in")).unwrap();
         write_tree(&home.path().join("in"), &entries);
-        let uploaded = shoal(&[&peer.url], &["upload", "in"], home.path());
+        let uploaded = shoal(&[&peer.url], &["upload", "--pin", "in"], home.path());
         assert_exit(&uploaded, 0, "");
         assert_eq!(text(&uploaded), format!("{cid}  in\n"));
         assert_eq!(peer.requests_with("POST /api/v1/uploads"), 1);
@@ -70,7 +70,7 @@ fn trees_round_trip() {
     // Enough long names to shard the directory.
     entries.extend((0..1000).map(|k| (format!("wide/{k:0240}"), 3)));
     write_tree(&home.path().join("in"), &entries);
-    let row = &json(&shoal(&[&peer.url], &["upload", "in", "--json"], home.path()))[0];
+    let row = &json(&shoal(&[&peer.url], &["upload", "--pin", "in", "--json"], home.path()))[0];
     let cid = row["cid"].as_str().unwrap();
     assert_exit(&shoal(&[&peer.url], &["download", cid, "-o", "out"], home.path()), 0, "");
     for (name, _) in &entries {
@@ -103,13 +103,13 @@ fn fails_over_from_a_dead_peer() {
     let (peer, home) = (FakePeer::start(), home());
     let dead = DeadPeer::bind();
     fs::write(home.path().join("in"), b"hello").unwrap();
-    let uploaded = shoal(&[&dead.url, &peer.url], &["upload", "in"], home.path());
+    let uploaded = shoal(&[&dead.url, &peer.url], &["upload", "--pin", "in"], home.path());
     assert_exit(&uploaded, 0, "");
     let cid = text(&uploaded).split_once(' ').unwrap().0.to_owned();
     let read = shoal(&[&dead.url, &peer.url], &["cat", &cid], home.path());
     assert_exit(&read, 0, "");
     assert_eq!(read.stdout, b"hello");
-    let mut piped = command(&[&dead.url, &peer.url], &["upload", "-"], home.path());
+    let mut piped = command(&[&dead.url, &peer.url], &["upload", "--pin", "-"], home.path());
     let mut piped = piped.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     piped.stdin.take().unwrap().write_all(b"hello").unwrap();
     assert_eq!(text(&piped.wait_with_output().unwrap()), format!("{cid}  -\n"));
@@ -123,11 +123,15 @@ fn interrupted_upload_fails_over_or_reports_the_error() {
     let home = home();
     flaky.state.lock().unwrap().on_content = OnContent::DisconnectAfter(3 * MIB);
     fs::write(home.path().join("in"), bytes_of(1, 9 * MIB)).unwrap();
-    let failed = shoal(&[&flaky.url], &["upload", "in"], home.path());
+    let failed = shoal(&[&flaky.url], &["upload", "--pin", "in"], home.path());
     assert_exit(&failed, 6, "cannot upload in: http://127.0.0.1");
     assert_exit(&failed, 6, "the connection failed after");
     assert!(failed.stdout.is_empty());
-    assert_exit(&shoal(&[&flaky.url, &healthy.url], &["upload", "in"], home.path()), 0, "");
+    assert_exit(
+        &shoal(&[&flaky.url, &healthy.url], &["upload", "--pin", "in"], home.path()),
+        0,
+        "",
+    );
     assert_eq!(healthy.requests_with("POST"), 1);
 }
 
@@ -138,8 +142,9 @@ fn standard_input_is_not_sent_twice() {
     flaky.state.lock().unwrap().on_content = OnContent::DisconnectAfter(MIB);
     fs::write(home.path().join("in"), bytes_of(1, 9 * MIB)).unwrap();
     let stdin = fs::File::open(home.path().join("in")).unwrap();
-    let failed =
-        command(&[&flaky.url, &healthy.url], &["upload", "-"], home.path()).stdin(stdin).output();
+    let failed = command(&[&flaky.url, &healthy.url], &["upload", "--pin", "-"], home.path())
+        .stdin(stdin)
+        .output();
     assert_exit(&failed.unwrap(), 6, "the input cannot be read twice");
     assert_eq!(healthy.requests_with("POST /api/v1/content"), 0);
 }
@@ -150,7 +155,7 @@ fn reports_the_peers_out_of_space_error() {
     let document = String::from_utf8(problem(507, "full", "no peer has room for 5 bytes")).unwrap();
     peer.state.lock().unwrap().on_content = OnContent::Reject(507, document);
     fs::write(home.path().join("in"), b"hello").unwrap();
-    let failed = shoal(&[&peer.url], &["upload", "in"], home.path());
+    let failed = shoal(&[&peer.url], &["upload", "--pin", "in"], home.path());
     assert_exit(&failed, 5, "no peer has room for 5 bytes");
 }
 
@@ -159,7 +164,7 @@ fn detects_a_wrong_cid_for_uploaded_content() {
     let (peer, home) = (FakePeer::start(), home());
     peer.state.lock().unwrap().on_content = OnContent::ReturnWrongCid;
     fs::write(home.path().join("in"), b"hello").unwrap();
-    let failed = shoal(&[&peer.url], &["upload", "in", "--json"], home.path());
+    let failed = shoal(&[&peer.url], &["upload", "--pin", "in", "--json"], home.path());
     assert_exit(&failed, 7, "do not rely on it");
     assert_eq!(text(&failed), "[]\n");
 }
@@ -172,7 +177,7 @@ fn replaces_an_existing_target_only_with_force() {
     let refused = shoal(&[&peer.url], &["download", &cid, "-o", "out"], home.path());
     assert_exit(&refused, 4, "--force");
     assert_eq!(fs::read(home.path().join("out")).unwrap(), b"old");
-    assert_eq!(peer.requests_with("GET"), 0, "refused before anything is fetched");
+    assert_eq!(peer.requests_with("GET"), 1, "only the root says whether it is a file");
     let forced = shoal(&[&peer.url], &["download", &cid, "-o", "out", "--force"], home.path());
     assert_exit(&forced, 0, "");
     assert_eq!(fs::read(home.path().join("out")).unwrap(), b"new");
@@ -263,9 +268,9 @@ fn rejects_invalid_trees_before_any_request() {
     let (peer, home) = (FakePeer::start(), home());
     write_tree(&home.path().join("in"), &[("a".to_owned(), 1)]);
     fs::create_dir_all(home.path().join("in").join("d/".repeat(257))).unwrap();
-    let refused = shoal(&[&peer.url], &["upload", "in"], home.path());
+    let refused = shoal(&[&peer.url], &["upload", "--pin", "in"], home.path());
     assert_exit(&refused, 2, "more than 256 directories deep");
-    assert_exit(&shoal(&[&peer.url], &["upload", "nowhere"], home.path()), 3, "nowhere");
+    assert_exit(&shoal(&[&peer.url], &["upload", "--pin", "nowhere"], home.path()), 3, "nowhere");
     assert!(peer.state.lock().unwrap().requests.is_empty());
 }
 
@@ -357,7 +362,17 @@ fn json_output_matches_the_documented_schema() {
         assert!(row["tags"].is_object());
     };
     write_tree(&home.path().join("in"), &[("a".to_owned(), 2 * MIB)]);
-    let rows = run(&["upload", "in/a", "in", "--json", "--chunker", "fastcdc", "--replicas", "2"]);
+    let rows = run(&[
+        "upload",
+        "--pin",
+        "in/a",
+        "in",
+        "--json",
+        "--chunker",
+        "fastcdc",
+        "--replicas",
+        "2",
+    ]);
     let (file, tree) = (&rows[0], &rows[1]);
     let cid = file["cid"].as_str().unwrap();
     assert_row(file, cid, 2 * MIB);
@@ -387,8 +402,10 @@ fn usage_errors_exit_with_status_2() {
     let (peer, home) = (FakePeer::start(), home());
     let run = |args: &[&str]| shoal(&[&peer.url], args, home.path());
     for verb in ["download", "cat", "stat", "rm"] {
-        assert_exit(&run(&[verb, "word"]), 2, "BUCKET/KEY");
-        assert_exit(&run(&[verb, "bucket/"]), 2, "bucket/photo.jpg");
+        assert_exit(&run(&[verb, "/word"]), 2, "expected a path in Shoal");
+    }
+    for verb in ["cat", "rm"] {
+        assert_exit(&run(&[verb, "box/"]), 2, "is a folder");
     }
     let cid = Cid::of(Codec::Raw, b"").to_string();
     assert_exit(&run(&["cat", &cid, "--json"]), 2, "no JSON");
@@ -421,7 +438,7 @@ fn a_nameless_upload_explains_itself_only_on_a_terminal() {
     let f = crate::folders::Fixture::new();
     f.write("report", "text");
     f.peer.script("GET /api/v1/home", &[(200, r#"{"bucket":"home-ann"}"#)]);
-    let upload = format!("upload {}", f.path("report").display());
+    let upload = format!("upload --pin {}", f.path("report").display());
     let shown = crate::monitor::Terminal::start(&[&f.peer.url], &upload, &f.path("")).finish("");
     assert!(shown.contains("--to home-ann/"), "{shown}");
     assert!(f.run(&upload).stderr.is_empty());

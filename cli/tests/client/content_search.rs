@@ -33,7 +33,7 @@ fn page(hits: &[Value], contents: &Value) -> Value {
 fn hit() -> Value {
     let marks = json!([{ "start": 2, "end": 6 }, { "start": 900, "end": 800 }]);
     json!({
-        "cluster": "home", "cluster_id": "00", "bucket": "b", "key": "k", "cid": "bafy", "size": 1,
+        "cluster": "home", "cluster_id": "00", "bucket": "box", "key": "k", "cid": "bafy", "size": 1,
         "content_type": "application/pdf", "owner": "ann", "tags": {}, "modified": "", "score": 1.5,
         "snippet": { "text": "é rent\u{1b}[2J\n\u{202e}due", "marks": marks, "page": 3 },
     })
@@ -44,14 +44,14 @@ fn buckets_show_the_setting_and_the_backlog() {
     let f = with_backlog();
     let indexed = bucket(&json!({ "index_contents": true }));
     for (verb, method) in [("create", "PUT"), ("set", "PATCH")] {
-        respond(&f, &format!("{method} buckets/b"), &indexed);
-        let shown = text(&f.run(&format!("bucket {verb} b --index-contents true")));
+        respond(&f, &format!("{method} buckets/box"), &indexed);
+        let shown = text(&f.run(&format!("bucket {verb} box --index-contents true")));
         assert!(shown.ends_with("  index-contents true\n"), "{shown}");
         assert_eq!(f.peer.recorded(method)[0].body, r#"{"index_contents":true}"#);
     }
-    respond(&f, "GET buckets/b", &indexed);
-    assert!(text(&f.run("bucket show b")).contains(BACKLOG));
-    let shown = json_of(&f.run("bucket show b --json"));
+    respond(&f, "GET buckets/box", &indexed);
+    assert!(text(&f.run("bucket show box")).contains(BACKLOG));
+    let shown = json_of(&f.run("bucket show box --json"));
     assert_eq!(shown["index_contents"], true);
     assert_eq!(shown["indexing"]["pending"], 2);
     assert_eq!(f.peer.requests_with("indexing?bucket=b"), 2);
@@ -78,19 +78,19 @@ fn cluster_status_shows_the_backlog_only_with_a_quorum() {
 #[test]
 fn stat_says_why_a_file_was_skipped() {
     let f = Fixture::new();
-    respond(&f, "GET objects/b/k?meta", &version(&f, "k", &json!({})));
-    respond(&f, "GET versions/b/k", &json!({ "versions": [] }));
-    let without_state = f.run("stat b/k");
+    respond(&f, "GET objects/box/k?meta", &version(&f, "k", &json!({})));
+    respond(&f, "GET versions/box/k", &json!({ "versions": [] }));
+    let without_state = f.run("stat box/k");
     assert!(without_state.status.success() && without_state.stderr.is_empty());
-    respond(&f, "GET text-status/b/k", &json!({ "state": "off" }));
-    assert_eq!(f.run("stat b/k"), without_state);
+    respond(&f, "GET text-status/box/k", &json!({ "state": "off" }));
+    assert_eq!(f.run("stat box/k"), without_state);
 
     let skipped = json!({ "state": "skipped", "reason": "password", "message": "it is locked" });
-    respond(&f, "GET text-status/b/k", &skipped);
-    assert!(text(&f.run("stat b/k")).contains("text           skipped: it is locked\n"));
-    assert_eq!(json_of(&f.run("stat b/k --json"))["text"]["reason"], "password");
-    refuse(&f, "GET text-status/b/k", refused(503, "unavailable", "no index"));
-    assert_exit(&f.run("stat b/k"), 0, "no index");
+    respond(&f, "GET text-status/box/k", &skipped);
+    assert!(text(&f.run("stat box/k")).contains("text           skipped: it is locked\n"));
+    assert_eq!(json_of(&f.run("stat box/k --json"))["text"]["reason"], "password");
+    refuse(&f, "GET text-status/box/k", refused(503, "unavailable", "no index"));
+    assert_exit(&f.run("stat box/k"), 0, "no index");
 }
 
 #[test]
@@ -100,11 +100,11 @@ fn cat_waits_for_the_text_and_sanitises_it_on_a_terminal() {
     let body = "one\u{c}two\u{1b}[2J\n";
     let pending = r#"{"kind":"busy","retry_after_ms":1}"#;
     f.peer.script("GET /api/v1/text/b/k", &[(429, pending), (200, body)]);
-    assert_eq!(text(&f.run("cat --text b/k")), body);
-    assert_eq!(on_terminal(&f, "cat --text b/k"), "one\r\ntwo [2J\r\n");
-    assert_eq!(json_of(&f.run("cat --text b/k --json"))["text"], body);
+    assert_eq!(text(&f.run("cat --text box/k")), body);
+    assert_eq!(on_terminal(&f, "cat --text box/k"), "one\r\ntwo [2J\r\n");
+    assert_eq!(json_of(&f.run("cat --text box/k --json"))["text"], body);
     refuse(&f, "GET text/b/k", refused(409, "conflict", "the file is damaged"));
-    assert_exit(&f.run("cat --text b/k"), 4, "damaged");
+    assert_exit(&f.run("cat --text box/k"), 4, "damaged");
 }
 
 #[test]
@@ -113,8 +113,8 @@ fn conflicting_options_send_nothing() {
     let by_cid = format!("cat --text {}", f.peer.add_file(b"x").cid);
     for line in [
         by_cid.as_str(),
-        "cat --text b/k --range 0-1",
-        "cat --text b/k --version 7",
+        "cat --text box/k --range 0-1",
+        "cat --text box/k --version 7",
         "search rent --contents --names-only",
     ] {
         assert_exit(&f.run(line), 2, "");
@@ -127,7 +127,7 @@ fn conflicting_options_send_nothing() {
 fn snippets_are_plain_text_and_leave_piped_output_unchanged() {
     let f = Fixture::new();
     respond(&f, "GET search", &page(&[hit()], &json!({})));
-    assert!(text(&f.run("search rent")).ends_with("b/k  bafy\n"));
+    assert!(text(&f.run("search rent")).ends_with("box/k  bafy\n"));
     assert_eq!(json_of(&f.run("search rent --json"))["hits"][0]["snippet"], hit()["snippet"]);
     let shown = on_terminal(&f, "search rent --no-color=");
     assert!(shown.contains("page 3: é \x1b[1m\x1b[4mrent\x1b[0m [2J  due"), "{shown:?}");
@@ -166,9 +166,9 @@ fn a_peer_that_lacks_a_parameter_a_route_or_a_field_is_reported_as_older() {
     refuse(&f, "GET search", refused(400, "invalid", r#"unknown query parameter \"mode\""#));
     assert_exit(&f.run("search rent --best"), 2, "older version");
     refuse(&f, "GET text/", refused(404, "not_found", "no route matches /api/v1/text/b/k"));
-    assert_exit(&f.run("cat --text b/k"), 3, "older version");
-    refuse(&f, "PATCH buckets/b", refused(422, "invalid", "unknown field `index_contents`"));
-    assert_exit(&f.run("bucket set b --index-contents true"), 2, "older version");
+    assert_exit(&f.run("cat --text box/k"), 3, "older version");
+    refuse(&f, "PATCH buckets/box", refused(422, "invalid", "unknown field `index_contents`"));
+    assert_exit(&f.run("bucket set box --index-contents true"), 2, "older version");
 }
 
 #[test]
@@ -227,7 +227,7 @@ fn folders_and_partial_hits_are_marked() {
     found["notice"] = "size:big is no filter".into();
     respond(&f, "GET search", &found);
     let output = f.run("search --best rent");
-    let row = "     folder  home        b/rent/  [missing: a [2J, b, c, d, e and 2 more]\n";
+    let row = "     folder  home        box/rent/  [missing: a [2J, b, c, d, e and 2 more]\n";
     assert_eq!(text(&output), row);
     for advice in ["only some of the words", "--all-homes", "size:big", "add --contents"] {
         assert!(String::from_utf8_lossy(&output.stderr).contains(advice), "{output:?}");
@@ -240,16 +240,16 @@ fn a_sync_on_a_terminal_creates_a_searchable_bucket_or_says_that_it_is_not() {
     let f = Fixture::new();
     f.local(&["a"]);
     f.remote(&["a"]);
-    let line = format!("sync {} shoal://b/p", f.path("in").display());
-    refuse(&f, "GET buckets/b", refused(404, "not_found", "no bucket b"));
-    respond(&f, "PUT buckets/b", &bucket(&json!({})));
+    let line = format!("sync {} shoal://box/p", f.path("in").display());
+    refuse(&f, "GET buckets/box", refused(404, "not_found", "no bucket box"));
+    respond(&f, "PUT buckets/box", &bucket(&json!({})));
     assert!(f.run(&line).status.success());
     on_terminal(&f, &format!("{line} --dry-run"));
     assert!(f.peer.recorded("PUT /api/v1/buckets").is_empty());
     on_terminal(&f, &line);
     assert_eq!(f.peer.last_body("PUT /api/v1/buckets")["index_contents"], true);
-    respond(&f, "GET buckets/b", &bucket(&json!({ "access": "manage" })));
-    assert!(on_terminal(&f, &line).contains("shoal bucket set b --index-contents true"));
+    respond(&f, "GET buckets/box", &bucket(&json!({ "access": "manage" })));
+    assert!(on_terminal(&f, &line).contains("shoal bucket set box --index-contents true"));
     assert!(!String::from_utf8_lossy(&f.run(&line).stderr).contains("not searched"));
 }
 
@@ -258,16 +258,19 @@ fn unreadable_lists_and_retries_every_page() {
     let f = Fixture::new();
     let pages = [("one\u{1b}[2J", Some("cursor")), ("two", None)].map(|(key, next)| {
         let file = json!({
-            "bucket": "b", "key": key, "reason": "damaged", "message": "it is damaged", "can_retry": true,
+            "bucket": "box", "key": key, "reason": "damaged", "message": "it is damaged", "can_retry": true,
         });
         json!({ "files": [file], "retried": 2, "next": next, "building": false }).to_string()
     });
     let responses = [(200, pages[0].as_str()), (200, pages[1].as_str())];
     f.peer.script("GET /api/v1/text-failures", &responses);
     f.peer.script("POST /api/v1/text-failures/retry", &responses);
-    let listed = text(&f.run("unreadable b"));
-    assert!(listed.starts_with("b/one") && listed.ends_with("b/two: it is damaged\n"), "{listed}");
+    let listed = text(&f.run("unreadable box"));
+    assert!(
+        listed.starts_with("box/one") && listed.ends_with("box/two: it is damaged\n"),
+        "{listed}"
+    );
     assert!(!listed.contains('\u{1b}'));
-    assert_eq!(json_of(&f.run("unreadable b --retry --json"))["retried"], 4);
+    assert_eq!(json_of(&f.run("unreadable box --retry --json"))["retried"], 4);
     assert_eq!(f.peer.requests_with("after=cursor"), 2);
 }

@@ -6,20 +6,20 @@ use crate::fake::object;
 use crate::folders::Fixture;
 use crate::{assert_exit, names_in};
 
-const REFUSAL: &str = "b/p/sealed: it is encrypted with a customer key";
+const REFUSAL: &str = "box/p/sealed: it is encrypted with a customer key";
 
-/// Lists `b/p/plain` and `b/p/sealed`, and returns the CID of the latter.
+/// Lists `box/p/plain` and `box/p/sealed`, and returns the CID of the latter.
 fn folder(f: &Fixture) -> String {
     let [plain, mut sealed] = ["plain", "sealed"].map(|name| {
         let cid = f.peer.add_file(name.as_bytes()).cid.to_string();
         let stored = json!({ "cid": cid, "size": name.len() });
-        let row = object("b", &format!("p/{name}"), &stored, "text/plain");
+        let row = object("box", &format!("p/{name}"), &stored, "text/plain");
         serde_json::from_str::<Value>(&row).unwrap()
     });
     sealed["customer_key"] = true.into();
-    f.peer.script("GET /api/v1/objects/b/p/sealed?meta", &[(200, &sealed.to_string())]);
+    f.peer.script("GET /api/v1/objects/box/p/sealed?meta", &[(200, &sealed.to_string())]);
     let page = json!({ "objects": [plain, sealed], "prefixes": [] });
-    f.peer.script("GET /api/v1/objects/b?", &[(200, &page.to_string())]);
+    f.peer.script("GET /api/v1/objects/box?", &[(200, &page.to_string())]);
     sealed["cid"].as_str().unwrap().to_owned()
 }
 
@@ -28,11 +28,11 @@ fn a_single_object_is_refused_before_any_block_is_read() {
     let f = Fixture::new();
     folder(&f);
     for line in [
-        "download b/p/sealed",
-        "download b/p/sealed -o -",
-        "download b/p/sealed --range 0-1 --version 7",
-        "cat b/p/sealed",
-        "car export b/p/sealed -o sealed.car",
+        "download box/p/sealed",
+        "download box/p/sealed -o -",
+        "download box/p/sealed --range 0-1 --version 7",
+        "cat box/p/sealed",
+        "car export box/p/sealed -o sealed.car",
     ] {
         let output = f.run(line);
         assert_exit(&output, 4, REFUSAL);
@@ -46,16 +46,16 @@ fn a_single_object_is_refused_before_any_block_is_read() {
 fn a_folder_is_copied_without_it_and_a_local_namesake_stays() {
     let f = Fixture::new();
     let cid = folder(&f);
-    assert_eq!(f.counts("download -r b/p -o out", 4), [1, 0, 0, 1, 0]);
+    assert_eq!(f.counts("download -r box/p -o out", 4), [1, 0, 0, 1, 0]);
     assert_eq!(names_in(&f.path("out")), ["plain"]);
     f.write("out/sealed", "mine");
     for flags in ["--delete", "--dry-run"] {
-        assert_eq!(f.counts(&format!("sync shoal://b/p out {flags}"), 4), [0, 1, 0, 1, 0]);
+        assert_eq!(f.counts(&format!("sync shoal://box/p out {flags}"), 4), [0, 1, 0, 1, 0]);
     }
     assert_eq!(f.read("out/sealed"), "mine");
 
-    assert_eq!(f.counts("sync out shoal://b/p --delete", 4), [0, 1, 0, 1, 0]);
-    assert!(String::from_utf8_lossy(&f.run("sync out shoal://b/p").stderr).contains(REFUSAL));
+    assert_eq!(f.counts("sync out shoal://box/p --delete", 4), [0, 1, 0, 1, 0]);
+    assert!(String::from_utf8_lossy(&f.run("sync out shoal://box/p").stderr).contains(REFUSAL));
     assert_eq!((f.keys("PUT"), f.keys("DELETE")), (vec![], vec![]));
     assert_eq!(f.peer.requests_with(&cid), 0);
 }

@@ -6,7 +6,7 @@ use crate::fake::refused;
 use crate::folders::Fixture;
 use crate::{MIB, assert_exit, bytes_of};
 
-const PUSH: &str = "sync in shoal://b/p";
+const PUSH: &str = "sync in shoal://box/p";
 const LEAF_PUT: &str = "PUT /api/v1/blocks/bafk";
 const LEAF_GET: &str = "GET /api/v1/blocks/bafk";
 
@@ -32,17 +32,17 @@ fn an_edit_costs_one_leaf_in_each_direction() {
     assert_eq!(f.peer.requests_with(LEAF_PUT), 1);
     assert!(f.keys("PUT").is_empty());
     let commit = f.peer.recorded("POST /api/v1/objects/").pop().unwrap();
-    assert_eq!(commit.headers["x-shoal-object"], "b/p%2Ffile");
+    assert_eq!(commit.headers["x-shoal-object"], "box/p%2Ffile");
 
     // The fake peer still lists the old version.
-    assert_exit(&f.run("sync shoal://b/p in"), 0, "");
+    assert_exit(&f.run("sync shoal://box/p in"), 0, "");
     assert_eq!(f.peer.requests_with(LEAF_GET), 1);
     assert!(fs::read(f.path("in/file")).unwrap() == content());
 }
 
 #[test]
 fn a_rename_costs_no_leaf() {
-    for line in [PUSH, "sync shoal://b/p in", "sync shoal://b/p in --delete"] {
+    for line in [PUSH, "sync shoal://box/p in", "sync shoal://box/p in --delete"] {
         let f = Fixture::new();
         f.objects(&[("a/file", &content())]);
         f.write("in/b/file", content());

@@ -60,6 +60,9 @@ pub(crate) const LOST: u16 = 0;
 /// A pseudo-status for a hung peer: it reads the request and never responds.
 pub(crate) const SILENT: u16 = 1;
 
+/// The only bucket that exists without a script.
+const BUCKET: &str = r#"{"name":"box","owner":"ann","created":"2026","objects":0,"versions":0,"bytes":0,"keep_versions":10}"#;
+
 /// A recorded request.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RecordedRequest {
@@ -296,6 +299,7 @@ impl FakePeer {
             ("GET", ("cluster", "options")) => {
                 (200, r#"{"url":null,"degraded_writes":false}"#.into())
             }
+            ("GET", ("buckets", "box")) => (200, BUCKET.into()),
             ("GET", ("buckets", setting)) if setting.contains('/') => (200, "null".into()),
             ("GET", ("content", _)) if query == "meta" => {
                 (200, r#"{"cid":"","public_cid":false}"#.into())

@@ -91,7 +91,6 @@ fn a_refused_command_changes_nothing() {
         ("add all shoal://box", 4, "cannot be nested"),
         ("add plain shoal://box", 2, "not a directory"),
         ("add config-home shoal://box", 2, "--exclude /shoal"),
-        ("add new box", 2, "shoal://BUCKET/PREFIX"),
         ("add shoal://box new", 2, "local directory"),
         ("add new shoal://box --exclude [a", 2, "--exclude"),
         ("add new shoal://box --limit-upload fast", 2, "--limit-upload"),

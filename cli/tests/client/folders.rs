@@ -47,31 +47,31 @@ impl Fixture {
         names.iter().for_each(|name| self.write(&format!("in/{name}"), name));
     }
 
-    /// Lists objects below `b/p/`, each with its own name as content.
+    /// Lists objects below `box/p/`, each with its own name as content.
     pub(crate) fn remote(&self, names: &[&str]) {
         self.objects(&names.iter().map(|name| (*name, name.as_bytes())).collect::<Vec<_>>());
     }
 
-    /// Lists objects below `b/p/` with these names and contents.
+    /// Lists objects below `box/p/` with these names and contents.
     pub(crate) fn objects(&self, objects: &[(&str, &[u8])]) {
         let rows = objects.iter().map(|(name, content)| {
             let cid = self.peer.add_file(content).cid.to_string();
             let stored = json!({ "cid": cid, "size": content.len() });
-            let row = object("b", &format!("p/{name}"), &stored, "text/x-kept");
-            self.peer.script(&format!("GET /api/v1/objects/b/p/{name}?meta"), &[(200, &row)]);
+            let row = object("box", &format!("p/{name}"), &stored, "text/x-kept");
+            self.peer.script(&format!("GET /api/v1/objects/box/p/{name}?meta"), &[(200, &row)]);
             self.peer.script("POST /api/v1/objects/", &[(200, &row)]);
             row
         });
         let page = |rows: &str| format!(r#"{{"objects":[{rows}],"prefixes":[],"next":null}}"#);
         let rows = rows.collect::<Vec<_>>().join(",");
-        self.peer.script("GET /api/v1/objects/b?", &[(200, &page(""))]);
-        self.peer.script("GET /api/v1/objects/b?prefix=p%2F&", &[(200, &page(&rows))]);
+        self.peer.script("GET /api/v1/objects/box?", &[(200, &page(""))]);
+        self.peer.script("GET /api/v1/objects/box?prefix=p%2F&", &[(200, &page(&rows))]);
         self.peer.script("DELETE /api/v1/objects/", &[(200, "{}")]);
     }
 
     /// Returns the sorted keys of all requests with this method.
     pub(crate) fn keys(&self, method: &str) -> Vec<String> {
-        let start = format!("{method} /api/v1/objects/b/");
+        let start = format!("{method} /api/v1/objects/box/");
         let recorded = self.peer.recorded(&start).into_iter();
         let mut keys: Vec<_> = recorded.map(|recorded| recorded.line.replace(&start, "")).collect();
         keys.sort();
@@ -101,10 +101,10 @@ fn trees_with_symlinks_get_the_cids_of_kubo_and_round_trip() {
         symlink(target, f.path("in").join(link)).unwrap();
     }
     let check = |all: &str, visible: &str| {
-        assert_eq!(text(&f.run("upload in")), format!("{all}  in\n"));
-        assert_eq!(text(&f.run("upload in --no-hidden")), format!("{visible}  in\n"));
+        assert_eq!(text(&f.run("upload --pin in")), format!("{all}  in\n"));
+        assert_eq!(text(&f.run("upload --pin in --no-hidden")), format!("{visible}  in\n"));
         assert_exit(&f.run(&format!("download {all}")), 0, "");
-        assert_eq!(text(&f.run(&format!("upload {all}"))), format!("{all}  {all}\n"));
+        assert_eq!(text(&f.run(&format!("upload --pin {all}"))), format!("{all}  {all}\n"));
     };
     check(
         "bafybeigenfnyt2cph4vn6f37yzx6s7ya665fzmcyqbefhyrn4wmji7z5ga",
@@ -122,8 +122,8 @@ fn trees_with_symlinks_get_the_cids_of_kubo_and_round_trip() {
 fn a_failed_file_affects_only_itself_and_every_stored_file_is_printed() {
     let f = Fixture::new();
     (0..40).for_each(|i| f.write(&format!("in/{i:02}"), "x"));
-    f.peer.script("PUT /api/v1/objects/b/p/05", &[(403, &refused(403, "denied", "no").1)]);
-    let stopped = f.run("upload in --to b/p");
+    f.peer.script("PUT /api/v1/objects/box/p/05", &[(403, &refused(403, "denied", "no").1)]);
+    let stopped = f.run("upload in --to box/p");
     assert_exit(&stopped, 5, "in/05");
     assert!(f.keys("PUT").len() < 40);
     assert_eq!(text(&stopped).lines().count(), f.keys("PUT").len() - 1);
@@ -131,16 +131,16 @@ fn a_failed_file_affects_only_itself_and_every_stored_file_is_printed() {
     fs::write(f.path("in").join(OsStr::from_bytes(b"caf\xe9")), "x").unwrap();
     UnixListener::bind(f.path("in/socket")).unwrap();
     symlink("00", f.path("in/link")).unwrap();
-    let continued = f.run("upload in --to b/p --keep-going");
+    let continued = f.run("upload in --to box/p --keep-going");
     assert_eq!((continued.status.code(), text(&continued).lines().count()), (Some(2), 40));
     let errors = String::from_utf8_lossy(&continued.stderr);
     for expected in ["in/05", "caf\\xE9", "skipped in/socket"] {
         assert!(errors.contains(expected), "{errors}");
     }
-    assert_eq!(text(&f.run("upload in")), "");
-    let partial = f.run("upload in --keep-going");
+    assert_eq!(text(&f.run("upload --pin in")), "");
+    let partial = f.run("upload --pin in --keep-going");
     assert!(!partial.status.success() && !partial.stdout.is_empty());
-    assert_eq!(text(&partial), text(&f.run("upload in --exclude caf*")));
+    assert_eq!(text(&partial), text(&f.run("upload --pin in --exclude caf*")));
 }
 
 #[test]
@@ -151,7 +151,7 @@ fn followed_symlinks_are_uploaded_and_loops_leave_the_copy_incomplete() {
     for (link, target) in [("e", "d"), ("top", "."), ("self", "self"), ("dangling", "nothing")] {
         symlink(target, f.path("in").join(link)).unwrap();
     }
-    assert_eq!(f.counts("sync in shoal://b/p --follow-symlinks --delete", 4), [2, 0, 3, 0, 0]);
+    assert_eq!(f.counts("sync in shoal://box/p --follow-symlinks --delete", 4), [2, 0, 3, 0, 0]);
     assert_eq!(f.keys("PUT"), ["p/d/x", "p/e/x"]);
 }
 
@@ -163,7 +163,7 @@ fn sync_up_compares_content_and_deletes_only_what_the_source_lacks() {
     f.write(&format!("in/.x.{}.part", f.peer.add_file(b"x").cid), "x");
     symlink("was-file", f.path("in/link")).unwrap();
     f.remote(&["same", "edit", "gone", "was-file", "was-folder/x", "link", "d.tmp/x"]);
-    let sync = "sync in shoal://b/p --delete --exclude *.tmp";
+    let sync = "sync in shoal://box/p --delete --exclude *.tmp";
     assert_eq!(f.counts(&format!("{sync} --dry-run"), 0), [5, 1, 1, 0, 3]);
     assert!(f.keys("PUT").is_empty() && f.keys("DELETE").is_empty());
     assert_eq!(f.counts(sync, 0), [5, 1, 1, 0, 3]);
@@ -185,9 +185,9 @@ fn sync_up_compares_content_and_deletes_only_what_the_source_lacks() {
 fn nothing_is_deleted_if_the_source_is_missing_or_incomplete() {
     let f = Fixture::new();
     f.remote(&["gone"]);
-    assert_exit(&f.run("sync in shoal://b/p --delete"), 3, "cannot list in");
+    assert_exit(&f.run("sync in shoal://box/p --delete"), 3, "cannot list in");
     f.local(&["kept"]);
-    assert_exit(&f.run("sync shoal://b/typo in --delete"), 3, "no object has this prefix");
+    assert_exit(&f.run("sync shoal://box/typo in --delete"), 3, "box/typo does not exist");
     let first_page = r#"{"objects":[],"prefixes":[],"next":"n"}"#;
     f.peer.script("GET /api/v1/objects/cut?", &[(200, first_page), (500, "")]);
     assert_exit(&f.run("sync shoal://cut in --delete"), 1, "cannot list cut/");
@@ -199,7 +199,7 @@ fn nothing_is_deleted_if_the_source_is_missing_or_incomplete() {
         fs::create_dir_all(f.path(top).join(&half)).unwrap();
     }
     fs::rename(f.path("rest"), f.path(&format!("in/{half}rest"))).unwrap();
-    assert_eq!(f.counts("sync in shoal://b/p --delete", 2), [1, 0, 0, 1, 0]);
+    assert_eq!(f.counts("sync in shoal://box/p --delete", 2), [1, 0, 0, 1, 0]);
     assert!(f.keys("DELETE").is_empty());
 }
 
@@ -212,9 +212,9 @@ fn sync_down_swaps_files_and_folders_and_keeps_excluded_paths() {
     symlink("same", f.path("in/link")).unwrap();
     let remote = ["same", "edit", "was-file/x", "was-folder"];
     f.remote(&remote);
-    let sync = "sync shoal://b/p in --delete --exclude *.tmp";
+    let sync = "sync shoal://box/p in --delete --exclude *.tmp";
     assert_eq!(f.counts(&format!("{sync} --dry-run"), 0), [3, 1, 0, 0, 3]);
-    assert_eq!(f.counts("download -r b/p -o in", 4), [0, 1, 0, 3, 0]);
+    assert_eq!(f.counts("download -r box/p -o in", 4), [0, 1, 0, 3, 0]);
     assert_eq!(f.counts(sync, 0), [3, 1, 0, 0, 3]);
     remote.iter().for_each(|name| assert_eq!(f.read(&format!("in/{name}")), *name));
     let mut names = names_in(&f.path("in"));
@@ -242,8 +242,8 @@ fn keys_and_symlinks_never_lead_outside_the_directory() {
     fs::create_dir(f.path("in")).unwrap();
     symlink("../outside", f.path("in/d")).unwrap();
     symlink("../outside/file", f.path("in/f")).unwrap();
-    assert_eq!(f.counts("download -r b/p -o in --force", 4), [2, 0, 5, 2, 0]);
-    assert_eq!(f.counts("sync shoal://b/p in --delete", 4), [0, 2, 5, 2, 0]);
+    assert_eq!(f.counts("download -r box/p -o in --force", 4), [2, 0, 5, 2, 0]);
+    assert_eq!(f.counts("sync shoal://box/p in --delete", 4), [0, 2, 5, 2, 0]);
     assert_eq!(names_in(&f.path("outside")), ["file"]);
     assert_eq!(f.read("outside/file"), "untouched");
 }
@@ -252,11 +252,11 @@ fn keys_and_symlinks_never_lead_outside_the_directory() {
 fn folders_are_copied_and_moved_unless_they_overlap() {
     let f = Fixture::new();
     f.remote(&["x", "p/x"]);
-    assert_exit(&f.run("mv -r b/p b/p/inner"), 2, "inside it");
-    assert_exit(&f.run("mv -r b/p b/"), 2, "is the source");
-    assert_exit(&f.run("mv -r b/p/ b/"), 2, "also a source");
-    assert_exit(&f.run("cp -r b/typo b/q"), 3, "no object has this prefix");
-    for line in ["cp -r b/p b/pp", "cp -r b/p b/q/", "mv -r b/p/ b/r/"] {
+    assert_exit(&f.run("mv -r box/p box/p/inner"), 2, "inside it");
+    assert_exit(&f.run("mv -r box/p box/"), 2, "is the source");
+    assert_exit(&f.run("mv -r box/p/ box/"), 2, "also a source");
+    assert_exit(&f.run("cp -r box/typo box/q"), 3, "box/typo does not exist");
+    for line in ["cp -r box/p box/pp", "cp -r box/p box/q/", "mv -r box/p/ box/r/"] {
         assert_exit(&f.run(line), 0, "");
     }
     assert_eq!(f.keys("POST"), ["pp/p/x", "pp/x", "q/p/p/x", "q/p/x", "r/p/x", "r/x"]);
@@ -268,18 +268,18 @@ fn delete_keeps_the_old_name_of_a_file_whose_new_name_fails() {
     let f = Fixture::new();
     f.remote(&["old", "older", "oldest", "renamed-and-edited"]);
     f.local(&["new"]);
-    f.peer.script("PUT /api/v1/objects/b/p/new", &[(403, &refused(403, "denied", "no").1)]);
+    f.peer.script("PUT /api/v1/objects/box/p/new", &[(403, &refused(403, "denied", "no").1)]);
     let invalid = |name: &[u8]| f.path("in").join(OsStr::from_bytes(name));
     fs::write(invalid(b"\xe9"), "older").unwrap();
     fs::create_dir(invalid(b"\xe8")).unwrap();
     fs::write(invalid(b"\xe8/file"), "oldest").unwrap();
-    assert_eq!(f.counts("sync in shoal://b/p --delete", 2), [0, 0, 4, 3, 0]);
+    assert_eq!(f.counts("sync in shoal://box/p --delete", 2), [0, 0, 4, 3, 0]);
     assert!(f.keys("DELETE").is_empty());
 
     let f = Fixture::new();
     f.remote(&["link/a", "../b"]);
     f.local(&["folder", "file", "renamed-and-edited"]);
     symlink("nowhere", f.path("in/link")).unwrap();
-    assert_eq!(f.counts("sync shoal://b/p in --delete", 4)[4], 0);
+    assert_eq!(f.counts("sync shoal://box/p in --delete", 4)[4], 0);
     assert_eq!([f.read("in/file"), f.read("in/folder")], ["file", "folder"]);
 }

@@ -86,7 +86,8 @@ fn a_private_ca_is_trusted_by_flag_variable_or_profile() {
     let proxy = TlsProxy::start(&peer, &signed_by(&ca));
     fs::write(home.path().join("ca.pem"), ca.0.pem()).unwrap();
     fs::write(home.path().join("in"), bytes_of(1, 100_000)).unwrap();
-    let uploaded = shoal(&[&proxy.url], &["upload", "in", "--ca-cert", "ca.pem"], home.path());
+    let uploaded =
+        shoal(&[&proxy.url], &["upload", "--pin", "in", "--ca-cert", "ca.pem"], home.path());
     assert_exit(&uploaded, 0, "");
     let uploaded = text(&uploaded);
     let cat = ["cat", uploaded.split_whitespace().next().unwrap()];
@@ -113,7 +114,9 @@ fn a_bad_certificate_is_explained_and_not_retried() {
         (signed_by(&self_signed("ca", 4000)), "not signed by a trusted authority"),
     ] {
         let proxy = TlsProxy::start(&peer, &identity);
-        for [verb, subject] in [["cluster", "status"], ["cat", "b/k"], ["upload", "ca.pem"]] {
+        for [verb, subject] in
+            [["cluster", "status"], ["ls", "--json"], ["upload", "ca.pem"]]
+        {
             let args = [verb, subject, "--ca-cert", "ca.pem"];
             assert_exit(&shoal(&[&proxy.url], &args, home.path()), 5, message);
             assert_eq!(proxy.connections.swap(0, Ordering::SeqCst), 1, "{verb}");

@@ -5,8 +5,8 @@ use std::fs;
 use crate::folders::Fixture;
 use crate::{assert_exit, assert_notes, names_in};
 
-const PUSH: &str = "sync in shoal://b/p --delete";
-const PULL: &str = "sync shoal://b/p in --delete";
+const PUSH: &str = "sync in shoal://box/p --delete";
+const PULL: &str = "sync shoal://box/p in --delete";
 
 fn trashed(f: &Fixture, name: &str) -> Vec<String> {
     let trash = f.path("in/.shoal/trash");
@@ -55,7 +55,7 @@ fn an_unrelated_directory_is_synced_and_never_becomes_the_trash() {
     f.remote(&["a"]);
     assert_eq!(f.counts(PUSH, 0), [1, 1, 0, 0, 0]);
     f.write("in/a", "edited");
-    assert_exit(&f.run("sync shoal://b/p in"), 4, "cannot keep a copy");
+    assert_exit(&f.run("sync shoal://box/p in"), 4, "cannot keep a copy");
     assert_eq!(f.read("in/a"), "edited");
     assert_eq!(names_in(&f.path("in/.shoal")), ["mine"]);
 }

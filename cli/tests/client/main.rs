@@ -18,7 +18,6 @@ mod delta;
 mod fake;
 mod folder_service;
 mod folders;
-mod home_folders;
 mod https;
 mod integrity;
 mod local_edits;

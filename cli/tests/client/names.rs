@@ -14,7 +14,7 @@ use crate::{
 
 /// Returns an object of the content `cid` as JSON.
 fn meta(cid: Cid, size: usize) -> String {
-    object("b", "k", &json!({ "cid": cid.to_string(), "size": size }), "text/plain")
+    object("box", "k", &json!({ "cid": cid.to_string(), "size": size }), "text/plain")
 }
 
 #[test]
@@ -22,11 +22,11 @@ fn uploads_a_file_as_a_named_object() {
     let (peer, home) = (FakePeer::start(), home());
     fs::write(home.path().join("photo.jpg"), b"hello").unwrap();
     let args =
-        ["upload", "photo.jpg", "--to", "b/ä k/1", "--tag", "a=1&2", "--tag", "c=", "--public"];
+        ["upload", "photo.jpg", "--to", "box/ä k/1", "--tag", "a=1&2", "--tag", "c=", "--public"];
     let conditions = ["--if-none-match", "*", "--if-match", "7", "--replicas", "2"];
     let uploaded = shoal(&[&peer.url], &[&args[..], &conditions].concat(), home.path());
     assert_exit(&uploaded, 0, "");
-    let path = "/api/v1/objects/b/%C3%A4%20k/1";
+    let path = "/api/v1/objects/box/%C3%A4%20k/1";
     let query = "tag=a%3D1%262&tag=c%3D&public=true&replicas=2";
     let recorded = peer.recorded(&format!("PUT {path}?{query}"));
     assert_eq!(recorded.len(), 1, "{:?}", peer.state.lock().unwrap().requests);
@@ -37,14 +37,14 @@ fn uploads_a_file_as_a_named_object() {
 
     let rows = json_of(&shoal(
         &[&peer.url],
-        &["upload", "photo.jpg", "--to", "b/k", "--json"],
+        &["upload", "photo.jpg", "--to", "box/k", "--json"],
         home.path(),
     ));
-    assert_eq!((&rows[0]["bucket"], &rows[0]["key"]), (&json!("b"), &json!("k")));
+    assert_eq!((&rows[0]["bucket"], &rows[0]["key"]), (&json!("box"), &json!("k")));
     assert_eq!((&rows[0]["version"], &rows[0]["size"]), (&json!("7"), &json!(5)));
     assert_eq!(rows[0]["path"], "photo.jpg");
-    let line = text(&shoal(&[&peer.url], &["upload", "photo.jpg", "--to", "b/k"], home.path()));
-    assert_eq!(line, format!("{}  b/k  version 7\n", rows[0]["cid"].as_str().unwrap()));
+    let line = text(&shoal(&[&peer.url], &["upload", "photo.jpg", "--to", "box/k"], home.path()));
+    assert_eq!(line, format!("{}  box/k  version 7\n", rows[0]["cid"].as_str().unwrap()));
 }
 
 #[test]
@@ -57,21 +57,22 @@ fn several_files_and_trees_keep_their_own_names() {
         let uploaded = shoal(&[&peer.url], &[&["upload"], args].concat(), home.path());
         assert_exit(&uploaded, 0, "");
         let mut requests = peer.state.lock().unwrap().requests.clone();
+        requests.retain(|line| !line.starts_with("GET"));
         requests.sort();
         let keys = requests.into_iter().map(|line| line.replace("PUT /api/v1/objects/", ""));
         keys.collect::<Vec<_>>()
     };
-    assert_eq!(put(&["a.png", "--to", "b/p/"]), ["b/p/a.png"]);
-    assert_eq!(put(&["a.png", "--to", "b/"]), ["b/a.png"]);
-    assert_eq!(put(&["a.png", "b", "--to", "b/p"]), ["b/p/a.png", "b/p/b"]);
-    assert_eq!(put(&["tree", "--to", "b/p"]), ["b/p/sub/y", "b/p/x.txt"]);
-    assert_eq!(put(&["tree", "--to", "b/p/"]), ["b/p/tree/sub/y", "b/p/tree/x.txt"]);
+    assert_eq!(put(&["a.png", "--to", "box/p/"]), ["box/p/a.png"]);
+    assert_eq!(put(&["a.png", "--to", "box/"]), ["box/a.png"]);
+    assert_eq!(put(&["a.png", "b", "--to", "box/p"]), ["box/p/a.png", "box/p/b"]);
+    assert_eq!(put(&["tree", "--to", "box/p"]), ["box/p/sub/y", "box/p/x.txt"]);
+    assert_eq!(put(&["tree", "--to", "box/p/"]), ["box/p/tree/sub/y", "box/p/tree/x.txt"]);
     assert_eq!(
-        put(&["tree/.", "a.png", "--to", "b/p"]),
-        ["b/p/a.png", "b/p/tree/sub/y", "b/p/tree/x.txt"]
+        put(&["tree/.", "a.png", "--to", "box/p"]),
+        ["box/p/a.png", "box/p/tree/sub/y", "box/p/tree/x.txt"]
     );
     assert_eq!(
-        peer.recorded("PUT /api/v1/objects/b/p/x.txt")[0].headers["content-type"],
+        peer.recorded("PUT /api/v1/objects/box/p/x.txt")[0].headers["content-type"],
         "text/plain"
     );
 
@@ -89,7 +90,7 @@ fn several_files_and_trees_keep_their_own_names() {
         "about one object",
     );
     assert_exit(&run(&["upload", "a.png", "missing", "--to", "box/p"]), 3, "missing");
-    assert!(peer.state.lock().unwrap().requests.is_empty(), "refused before anything is sent");
+    assert_eq!(peer.requests_with("PUT"), 0, "refused before anything is sent");
 }
 
 #[test]
@@ -97,27 +98,27 @@ fn failed_precondition_exits_4_and_denial_exits_5() {
     let (peer, home) = (FakePeer::start(), home());
     fs::write(home.path().join("in"), b"hello").unwrap();
     let run = |args: &[&str]| shoal(&[&peer.url], args, home.path());
-    let put = "PUT /api/v1/objects/b/k";
+    let put = "PUT /api/v1/objects/box/k";
     let (_, document) = refused(412, "precondition_failed", "version 9 is current");
     peer.script(put, &[(412, &document)]);
-    let failed = run(&["upload", "in", "--to", "b/k", "--if-match", "7"]);
+    let failed = run(&["upload", "in", "--to", "box/k", "--if-match", "7"]);
     assert_exit(&failed, 4, "version 9 is current");
-    let (_, document) = refused(403, "denied", "bucket b is not yours");
+    let (_, document) = refused(403, "denied", "bucket box is not yours");
     peer.script(put, &[(403, &document)]);
-    assert_exit(&run(&["upload", "in", "--to", "b/k"]), 5, "bucket b is not yours");
+    assert_exit(&run(&["upload", "in", "--to", "box/k"]), 5, "bucket box is not yours");
     let (_, document) = refused(401, "denied", "no token");
     peer.script(put, &[(401, &document)]);
-    assert_exit(&run(&["upload", "in", "--to", "b/k"]), 5, "give it with --token or SHOAL_TOKEN");
+    assert_exit(&run(&["upload", "in", "--to", "box/k"]), 5, "give it with --token or SHOAL_TOKEN");
 }
 
 #[test]
 fn an_exhausted_quota_is_a_denial() {
     let (peer, home) = (FakePeer::start(), home());
     fs::write(home.path().join("in"), b"hello").unwrap();
-    let (_, document) = refused(507, "full", "bucket b may have 3 bytes");
-    peer.script("PUT /api/v1/objects/b/k", &[(507, &document)]);
-    let failed = shoal(&[&peer.url], &["upload", "in", "--to", "b/k"], home.path());
-    assert_exit(&failed, 5, "bucket b may have 3 bytes");
+    let (_, document) = refused(507, "full", "bucket box may have 3 bytes");
+    peer.script("PUT /api/v1/objects/box/k", &[(507, &document)]);
+    let failed = shoal(&[&peer.url], &["upload", "in", "--to", "box/k"], home.path());
+    assert_exit(&failed, 5, "bucket box may have 3 bytes");
 }
 
 #[test]
@@ -126,9 +127,9 @@ fn final_errors_do_not_suggest_a_retry() {
     fs::write(home.path().join("in"), b"hello").unwrap();
     let append = |status, kind| {
         let (_, document) = refused(status, kind, "request rejected");
-        peer.script("PATCH /api/v1/objects/b/k?", &[(status, &document)]);
+        peer.script("PATCH /api/v1/objects/box/k?", &[(status, &document)]);
         let stdin = fs::File::open(home.path().join("in")).unwrap();
-        command(&[&peer.url], &["append", "b/k"], home.path()).stdin(stdin).output().unwrap()
+        command(&[&peer.url], &["append", "box/k"], home.path()).stdin(stdin).output().unwrap()
     };
     let finals = [
         (400, "invalid", 2),
@@ -159,7 +160,7 @@ fn detects_a_wrong_cid_for_an_uploaded_object() {
     let (peer, home) = (FakePeer::start(), home());
     peer.state.lock().unwrap().on_content = OnContent::ReturnWrongCid;
     fs::write(home.path().join("in"), b"hello").unwrap();
-    let failed = shoal(&[&peer.url], &["upload", "in", "--to", "b/k"], home.path());
+    let failed = shoal(&[&peer.url], &["upload", "in", "--to", "box/k"], home.path());
     assert_exit(&failed, 7, "do not rely on it");
 }
 
@@ -168,14 +169,14 @@ fn retries_a_lost_response_with_the_same_request_id() {
     let (first, second) = (FakePeer::start(), FakePeer::start());
     let home = home();
     fs::write(home.path().join("in"), bytes_of(1, 3 * MIB)).unwrap();
-    let line = "PATCH /api/v1/objects/b/k?append";
+    let line = "PATCH /api/v1/objects/box/k?append";
     first.script(line, &[(LOST, "")]);
     second.script(line, &[(200, &meta(second.add_file(b"x").cid, 1))]);
     let peers = [first.url.as_str(), &second.url];
-    assert_exit(&shoal(&peers, &["append", "b/k", "in"], home.path()), 0, "");
+    assert_exit(&shoal(&peers, &["append", "box/k", "in"], home.path()), 0, "");
     let id = |peer: &FakePeer| peer.recorded(line)[0].headers["x-shoal-request"].clone();
     assert_eq!(id(&first), id(&second));
-    assert_exit(&shoal(&peers, &["append", "b/k", "in"], home.path()), 0, "");
+    assert_exit(&shoal(&peers, &["append", "box/k", "in"], home.path()), 0, "");
     let ids: Vec<_> = second
         .recorded(line)
         .iter()
@@ -189,10 +190,10 @@ fn retries_a_leaderless_cluster_after_retry_after() {
     let (peer, home) = (FakePeer::start(), home());
     let no_leader =
         r#"{"kind":"unavailable","status":503,"detail":"no leader","retry_after_ms":1}"#;
-    let line = "POST /api/v1/objects/b/k";
+    let line = "POST /api/v1/objects/box/k";
     let cid = peer.add_file(b"x").cid;
     peer.script(line, &[(503, no_leader), (503, no_leader), (200, &meta(cid, 1))]);
-    assert_exit(&shoal(&[&peer.url], &["restore", "b/k", "3"], home.path()), 0, "");
+    assert_exit(&shoal(&[&peer.url], &["restore", "box/k", "3"], home.path()), 0, "");
     let recorded = peer.recorded(line);
     assert_eq!(recorded.len(), 3);
     let ids: Vec<_> =
@@ -206,25 +207,28 @@ fn an_object_is_downloaded_by_its_blocks() {
     let (peer, home) = (FakePeer::start(), home());
     let bytes = bytes_of(2, 3 * MIB + 5);
     let cid = peer.add_file(&bytes).cid;
-    peer.script("GET /api/v1/objects/b/p/k?meta", &[(200, &meta(cid, bytes.len()))]);
-    let row = json_of(&shoal(&[&peer.url], &["download", "b/p/k", "--json"], home.path()));
+    peer.script("GET /api/v1/objects/box/p/k?meta", &[(200, &meta(cid, bytes.len()))]);
+    let row = json_of(&shoal(&[&peer.url], &["download", "box/p/k", "--json"], home.path()));
     assert!(fs::read(home.path().join("k")).unwrap() == bytes);
     assert_eq!(
         (&row["bucket"], &row["version"], &row["path"]),
-        (&json!("b"), &json!("7"), &json!("k"))
+        (&json!("box"), &json!("7"), &json!("k"))
     );
-    assert_exit(&shoal(&[&peer.url], &["download", "b/p/k"], home.path()), 4, "--force");
+    assert_exit(&shoal(&[&peer.url], &["download", "box/p/k"], home.path()), 4, "--force");
     let read =
-        shoal(&[&peer.url], &["cat", "b/p/k", "--version", "7", "--range", "5-9"], home.path());
+        shoal(&[&peer.url], &["cat", "box/p/k", "--version", "7", "--range", "5-9"], home.path());
     assert_eq!(read.stdout, bytes[5..10]);
     assert_eq!(peer.requests_with("?meta&version=7"), 1);
 
     let deleted = json!({ "cid": null, "size": 0 });
-    peer.script("GET /api/v1/objects/b/gone?meta", &[(200, &object("b", "gone", &deleted, ""))]);
-    assert_exit(&shoal(&[&peer.url], &["download", "b/gone"], home.path()), 3, "was deleted");
-    assert_exit(&shoal(&[&peer.url], &["download", "b/p/"], home.path()), 2, "name one with -o");
+    peer.script(
+        "GET /api/v1/objects/box/gone?meta",
+        &[(200, &object("box", "gone", &deleted, ""))],
+    );
+    assert_exit(&shoal(&[&peer.url], &["download", "box/gone"], home.path()), 3, "was deleted");
+    assert_exit(&shoal(&[&peer.url], &["download", "box/p/"], home.path()), 3, "does not exist");
     let versioned = ["cat", &cid.to_string(), "--version", "7"];
-    assert_exit(&shoal(&[&peer.url], &versioned, home.path()), 2, "requires BUCKET/KEY");
+    assert_exit(&shoal(&[&peer.url], &versioned, home.path()), 2, "remove --version");
 }
 
 #[test]
@@ -237,14 +241,14 @@ fn stat_counts_total_and_new_blocks() {
     bytes.extend([1, 2, 3]);
     let root = peer.add_file(&bytes);
     let older = meta(before, 3 * MIB).replace("\"version\":\"7\"", "\"version\":\"5\"");
-    peer.script("GET /api/v1/objects/b/k?meta", &[(200, &meta(root.cid, bytes.len()))]);
+    peer.script("GET /api/v1/objects/box/k?meta", &[(200, &meta(root.cid, bytes.len()))]);
     let versions = |row: &str, next: &str| format!(r#"{{"versions":[{row}],"next":{next}}}"#);
-    let line = "GET /api/v1/versions/b/k?limit=1000&after=";
+    let line = "GET /api/v1/versions/box/k?limit=1000&after=";
     // First a delete marker, which has no blocks.
-    let marker = object("b", "k", &json!({ "cid": null, "size": 0 }), "");
+    let marker = object("box", "k", &json!({ "cid": null, "size": 0 }), "");
     peer.script(&format!("{line}7"), &[(200, &versions(&marker, "\"6\""))]);
     peer.script(&format!("{line}6"), &[(200, &versions(&older, "null"))]);
-    let row = json_of(&shoal(&[&peer.url], &["stat", "b/k", "--json"], home.path()));
+    let row = json_of(&shoal(&[&peer.url], &["stat", "box/k", "--json"], home.path()));
     let root_bytes = peer.state.lock().unwrap().blocks[&root.cid].len();
     assert_eq!(
         (&row["blocks"], &row["block_bytes"]),
@@ -252,7 +256,7 @@ fn stat_counts_total_and_new_blocks() {
     );
     assert_eq!((&row["new_blocks"], &row["new_block_bytes"]), (&json!(2), &json!(3 + root_bytes)));
     assert_eq!((&row["owner"], &row["tags"]["a"]), (&json!("admin"), &json!("1")));
-    let shown = text(&shoal(&[&peer.url], &["stat", "b/k"], home.path()));
+    let shown = text(&shoal(&[&peer.url], &["stat", "box/k"], home.path()));
     assert!(shown.contains("new blocks     2, ") && shown.contains("version        7"), "{shown}");
     let leaf = Cid::of(protocol_base::Codec::Raw, &bytes[..MIB]);
     assert_eq!(peer.requests_with(&leaf.to_string()), 0, "leaves are not fetched");
@@ -263,7 +267,7 @@ fn paginates_listings() {
     let (peer, home) = (FakePeer::start(), home());
     let cid = peer.add_file(b"x").cid;
     let page = |keys: &[&str], prefixes: &[&str], next: Option<&str>| {
-        let object = |key| object("b", key, &json!({ "cid": cid.to_string(), "size": 1 }), "");
+        let object = |key| object("box", key, &json!({ "cid": cid.to_string(), "size": 1 }), "");
         let objects = keys.iter().copied().map(object).collect::<Vec<_>>().join(",");
         format!(
             r#"{{"objects":[{objects}],"prefixes":{},"next":{}}}"#,
@@ -271,34 +275,35 @@ fn paginates_listings() {
             json!(next)
         )
     };
-    let first = "GET /api/v1/objects/b?prefix=p%2F&delimiter=%2F&limit=1000";
+    let first = "GET /api/v1/objects/box?prefix=p%2F&delimiter=%2F&limit=1000";
+    peer.script("GET /api/v1/objects/box?prefix=p%2F&", &[(200, &page(&["p/a"], &[], None))]);
     peer.script(first, &[(200, &page(&["p/a", "p/z"], &["p/m/"], Some("p/z&")))]);
     peer.script(&format!("{first}&after=p%2Fz%26"), &[(200, &page(&[], &[], Some("q")))]);
     peer.script(&format!("{first}&after=q"), &[(200, &page(&["p/zz"], &[], None))]);
     let run = |args: &[&str]| shoal(&[&peer.url], args, home.path());
-    let shown = text(&run(&["ls", "b/p/"]));
+    let shown = text(&run(&["ls", "box/p/"]));
     let names: Vec<_> = shown.lines().map(|line| line.split_whitespace().last().unwrap()).collect();
     assert_eq!(names, ["p/a", "p/m/", "p/z", "p/zz"]);
-    let listing = json_of(&run(&["ls", "b/p/", "--json"]));
+    let listing = json_of(&run(&["ls", "box/p/", "--json"]));
     let keys: Vec<_> =
         listing["objects"].as_array().unwrap().iter().map(|row| &row["key"]).collect();
     assert_eq!(keys, ["p/a", "p/z", "p/zz"]);
     assert_eq!((&listing["prefixes"], &listing["next"]), (&json!(["p/m/"]), &Value::Null));
 
-    let limited = "GET /api/v1/objects/b?prefix=&owner=ann&limit=2";
+    let limited = "GET /api/v1/objects/box?prefix=&owner=ann&limit=2";
     peer.script(limited, &[(200, &page(&["a", "b"], &[], Some("b")))]);
-    let listing = json_of(&run(&["ls", "b", "-r", "--owner", "ann", "--limit", "2", "--json"]));
+    let listing = json_of(&run(&["ls", "box", "-r", "--owner", "ann", "--limit", "2", "--json"]));
     assert_eq!((listing["objects"].as_array().unwrap().len(), &listing["next"]), (2, &json!("b")));
-    let listed = run(&["ls", "b", "-r", "--owner", "ann", "--limit", "2"]);
+    let listed = run(&["ls", "box", "-r", "--owner", "ann", "--limit", "2"]);
     assert_exit(&listed, 0, "continue with --after \"b\"");
 
     peer.script("GET /api/v1/objects?owner=ann&limit=1000", &[(200, &page(&["k"], &[], None))]);
-    assert!(text(&run(&["ls", "--owner", "ann"])).contains(" b/k"), "names include the bucket");
+    assert!(text(&run(&["ls", "--owner", "ann"])).contains(" box/k"), "names include the bucket");
     let repeating = page(&["k"], &[], Some("k"));
     peer.script("GET /api/v1/objects/turn?", &[(200, &repeating), (200, &repeating)]);
-    assert_exit(&run(&["ls", "turn"]), 1, "the same page");
+    assert_exit(&run(&["ls", "shoal://turn"]), 1, "the same page");
 
-    let bucket = r#"{"name":"b","owner":"ann","created":"2026","objects":3,"versions":4,"bytes":5,"keep_versions":null,"quota_bytes":null,"quota_objects":null}"#;
+    let bucket = r#"{"name":"box","owner":"ann","created":"2026","objects":3,"versions":4,"bytes":5,"keep_versions":null,"quota_bytes":null,"quota_objects":null}"#;
     peer.script(
         "GET /api/v1/buckets?",
         &[(200, &format!(r#"{{"buckets":[{bucket}],"next":null}}"#))],
@@ -314,8 +319,8 @@ fn ls_succeeds_on_a_closed_pipe() {
     let rows = vec![meta(cid, 1); 1000].join(",");
     let page = format!(r#"{{"objects":[{rows}],"prefixes":[],"next":"n"}}"#);
     let last = format!(r#"{{"objects":[{rows}],"prefixes":[],"next":null}}"#);
-    peer.script("GET /api/v1/objects/b?", &[(200, &page), (200, &last)]);
-    let mut ls = command(&[&peer.url], &["ls", "b"], home.path());
+    peer.script("GET /api/v1/objects/box?", &[(200, &page), (200, &last)]);
+    let mut ls = command(&[&peer.url], &["ls", "box"], home.path());
     let mut ls = ls.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     drop(ls.stdout.take());
     assert_exit(&ls.wait_with_output().unwrap(), 0, "");
@@ -327,42 +332,42 @@ fn rm_reports_what_it_removed() {
     let run = |args: &[&str]| shoal(&[&peer.url], args, home.path());
     let deleted = |key: &str, existed: bool| {
         let version = if existed { json!("9") } else { Value::Null };
-        json!({ "bucket": "b", "key": key, "version": version, "existed": existed }).to_string()
+        json!({ "bucket": "box", "key": key, "version": version, "existed": existed }).to_string()
     };
     for (key, existed) in [("k", true), ("none", false), ("p", false), ("p/a", true), ("p/b", true)]
     {
-        peer.script(&format!("DELETE /api/v1/objects/b/{key}"), &[(200, &deleted(key, existed))]);
+        peer.script(&format!("DELETE /api/v1/objects/box/{key}"), &[(200, &deleted(key, existed))]);
     }
-    assert_eq!(text(&run(&["rm", "b/k"])), "removed b/k  version 9\n");
-    assert_exit(&run(&["rm", "b/none"]), 3, "no such object");
-    let failed = run(&["rm", "b/none", "--version", "1"]);
-    assert_exit(&failed, 3, "remove version 1 of b/none: there is no such version");
-    assert_exit(&run(&["rm", "b/k", "--version", "3"]), 0, "");
-    assert_eq!(peer.requests_with("DELETE /api/v1/objects/b/k?version=3"), 1);
-    assert_exit(&run(&["rm", "b/k", "--if-match", "9"]), 0, "");
-    let recorded = peer.recorded("DELETE /api/v1/objects/b/k").pop().unwrap();
+    assert_eq!(text(&run(&["rm", "box/k"])), "removed box/k  version 9\n");
+    assert_exit(&run(&["rm", "box/none"]), 3, "no such object");
+    let failed = run(&["rm", "box/none", "--version", "1"]);
+    assert_exit(&failed, 3, "remove version 1 of box/none: there is no such version");
+    assert_exit(&run(&["rm", "box/k", "--version", "3"]), 0, "");
+    assert_eq!(peer.requests_with("DELETE /api/v1/objects/box/k?version=3"), 1);
+    assert_exit(&run(&["rm", "box/k", "--if-match", "9"]), 0, "");
+    let recorded = peer.recorded("DELETE /api/v1/objects/box/k").pop().unwrap();
     assert_eq!(recorded.headers["if-match"], "\"9\"");
-    assert_exit(&run(&["rm", "b/k", "--version", "3", "--if-match", "3"]), 0, "");
-    let recorded = peer.recorded("DELETE /api/v1/objects/b/k?version=3").pop().unwrap();
+    assert_exit(&run(&["rm", "box/k", "--version", "3", "--if-match", "3"]), 0, "");
+    let recorded = peer.recorded("DELETE /api/v1/objects/box/k?version=3").pop().unwrap();
     assert_eq!(recorded.headers["if-match"], "\"3\"");
 
     let cid = peer.add_file(b"x").cid;
-    let row = |key: &str| object("b", key, &json!({ "cid": cid.to_string(), "size": 1 }), "");
+    let row = |key: &str| object("box", key, &json!({ "cid": cid.to_string(), "size": 1 }), "");
     let listing = |rows: &[String]| {
         format!(r#"{{"objects":[{}],"prefixes":[],"next":null}}"#, rows.join(","))
     };
-    let below = "GET /api/v1/objects/b?prefix=p%2F&limit=1000";
+    let below = "GET /api/v1/objects/box?prefix=p%2F&limit=1000";
     peer.script(below, &[(200, &listing(&[row("p/a"), row("p/b")]))]);
-    let rows = json_of(&run(&["rm", "-r", "b/p", "--json"]));
+    let rows = json_of(&run(&["rm", "-r", "box/p", "--json"]));
     let keys: Vec<_> = rows.as_array().unwrap().iter().map(|row| &row["key"]).collect();
     assert_eq!(keys, ["p/a", "p/b"], "only keys below the folder");
-    assert_exit(&run(&["rm", "--recursive", "b/p/"]), 0, "");
+    assert_exit(&run(&["rm", "--recursive", "box/p/"]), 0, "");
     let before = peer.requests_with("DELETE");
     peer.script(below, &[(200, &listing(&[]))]);
-    assert_exit(&run(&["rm", "-r", "b/p/"]), 3, "no object has this prefix");
+    assert_exit(&run(&["rm", "-r", "box/p/"]), 3, "no object has this prefix");
     assert_eq!(peer.requests_with("DELETE"), before);
-    assert_exit(&run(&["rm", "b/k", "word"]), 2, "BUCKET/KEY");
-    assert_eq!(peer.requests_with("DELETE"), before, "all targets are parsed before any removal");
+    assert_exit(&run(&["rm", "box/k", "word"]), 3, "word is neither");
+    assert_eq!(peer.requests_with("DELETE"), before, "all targets are resolved before any removal");
 }
 
 #[test]
@@ -378,36 +383,37 @@ fn supports_keys_with_dot_segments() {
         ("./%2E/ä", ".%2F%252E%2F%C3%A4"),
         ("a/...", "a/..."),
     ] {
-        let name = format!("b/{key}");
+        let name = format!("box/{key}");
         assert_exit(&run(&["upload", "in", "--to", &name]), 0, "");
         assert_eq!(
             peer.recorded("PUT").pop().unwrap().line,
             format!("PUT /api/v1/objects/{name}").replace(key, path)
         );
-        let object = object("b", key, &json!({ "cid": cid.to_string(), "size": 1 }), "");
-        peer.script(&format!("GET /api/v1/objects/b/{path}?meta"), &[(200, &object)]);
+        let object = object("box", key, &json!({ "cid": cid.to_string(), "size": 1 }), "");
+        peer.script(&format!("GET /api/v1/objects/box/{path}?meta"), &[(200, &object)]);
         assert_eq!(run(&["cat", &name]).stdout, b"x", "{key}");
     }
-    let deleted = json!({ "bucket": "b", "key": "p/../k", "version": "9", "existed": true });
-    let row = object("b", "p/../k", &json!({ "cid": cid.to_string(), "size": 1 }), "");
+    let deleted = json!({ "bucket": "box", "key": "p/../k", "version": "9", "existed": true });
+    let row = object("box", "p/../k", &json!({ "cid": cid.to_string(), "size": 1 }), "");
     let listing = format!(r#"{{"objects":[{row}],"prefixes":[],"next":null}}"#);
-    peer.script("GET /api/v1/objects/b?prefix=p%2F", &[(200, &listing)]);
-    peer.script("DELETE /api/v1/objects/b/p%2F..%2Fk", &[(200, &deleted.to_string())]);
-    assert_exit(&run(&["rm", "-r", "b/p/"]), 0, "");
-    assert_exit(&run(&["download", "b/a/."]), 2, "name one with -o");
+    peer.script("GET /api/v1/objects/box?prefix=p%2F", &[(200, &listing)]);
+    peer.script("DELETE /api/v1/objects/box/p%2F..%2Fk", &[(200, &deleted.to_string())]);
+    assert_exit(&run(&["rm", "-r", "box/p/"]), 0, "");
+    assert_exit(&run(&["download", "box/a/."]), 2, "name the output with -o");
 
     // URL parsers remove the keys `.` and `..`, so only a request body can name them.
-    let before = peer.state.lock().unwrap().requests.len();
+    let writes = || peer.recorded("P").len();
+    let before = writes();
     for name in ["box/..", "box/."] {
         assert_exit(&run(&["stat", name]), 2, "no URL can name");
         assert_exit(&run(&["upload", "in", "--to", name]), 2, "shoal mv");
-        assert_exit(&run(&["cp", "box/a/..", "box/c/"]), 2, "write out the new name");
+        assert_exit(&run(&["cp", "box/a/.", "box/c/"]), 2, "write out the new name");
     }
-    assert_eq!(peer.state.lock().unwrap().requests.len(), before);
-    peer.script("POST /api/v1/objects/b/l", &[(200, &meta(cid, 1))]);
-    assert_exit(&run(&["mv", "b/..", "b/l"]), 0, "");
+    assert_eq!(writes(), before);
+    peer.script("POST /api/v1/objects/box/l", &[(200, &meta(cid, 1))]);
+    assert_exit(&run(&["mv", "box/..", "box/l"]), 0, "");
     let body: Value = serde_json::from_str(&peer.recorded("POST")[0].body).unwrap();
-    assert_eq!(body, json!({ "op": "move", "from": { "bucket": "b", "key": ".." } }));
+    assert_eq!(body, json!({ "op": "move", "from": { "bucket": "box", "key": ".." } }));
 }
 
 #[test]
@@ -420,32 +426,43 @@ fn copies_moves_and_tags_send_no_bytes() {
         let body: Value = serde_json::from_str(&recorded.body).unwrap();
         (body, recorded.headers)
     };
-    peer.script("POST /api/v1/objects/c/", &[(200, &meta(cid, 1))]);
+    peer.script("GET /api/v1/objects/box/p/k?meta", &[(200, &meta(cid, 1))]);
+    peer.script("POST /api/v1/objects/cab/", &[(200, &meta(cid, 1))]);
     assert_exit(
-        &run(&["cp", "b/p/k", "c/q/", "--version", "3", "--tag", "x=y", "--if-none-match", "*"]),
+        &run(&[
+            "cp",
+            "box/p/k",
+            "shoal://cab/q/",
+            "--version",
+            "3",
+            "--tag",
+            "x=y",
+            "--if-none-match",
+            "*",
+        ]),
         0,
         "",
     );
-    let (copy, headers) = body("POST /api/v1/objects/c/q/k");
-    let from = json!({ "bucket": "b", "key": "p/k", "version": "3" });
+    let (copy, headers) = body("POST /api/v1/objects/cab/q/k");
+    let from = json!({ "bucket": "box", "key": "p/k", "version": "3" });
     assert_eq!(copy, json!({ "op": "copy", "from": from, "tags": { "x": "y" } }));
     assert_eq!(headers["if-none-match"], "*");
-    assert_exit(&run(&["mv", "b/p/k", "c/l"]), 0, "");
-    let from = json!({ "bucket": "b", "key": "p/k" });
-    assert_eq!(body("POST /api/v1/objects/c/l").0, json!({ "op": "move", "from": from }));
+    assert_exit(&run(&["mv", "box/p/k", "shoal://cab/l"]), 0, "");
+    let from = json!({ "bucket": "box", "key": "p/k" });
+    assert_eq!(body("POST /api/v1/objects/cab/l").0, json!({ "op": "move", "from": from }));
 
-    peer.script("GET /api/v1/objects/b/k?meta", &[(200, &meta(cid, 1))]);
+    peer.script("GET /api/v1/objects/box/k?meta", &[(200, &meta(cid, 1))]);
     let (_, conflict) = refused(412, "precondition_failed", "modified concurrently");
-    let post = "POST /api/v1/objects/b/k";
+    let post = "POST /api/v1/objects/box/k";
     peer.script(post, &[(412, &conflict), (200, &meta(cid, 1))]);
-    assert_exit(&run(&["tag", "b/k", "c=3", "--remove", "a"]), 0, "");
+    assert_exit(&run(&["tag", "box/k", "c=3", "--remove", "a"]), 0, "");
     let (set, headers) = body(post);
     assert_eq!(set, json!({ "op": "set", "tags": { "c": "3" } }));
     assert_eq!(headers["if-match"], "\"7\"");
     assert_eq!(peer.recorded(post).len(), 2, "retried after a concurrent write");
-    assert_eq!(text(&run(&["tag", "b/k"])), "a=1\n");
+    assert_eq!(text(&run(&["tag", "box/k"])), "a=1\n");
     peer.script(post, &[(412, &conflict)]);
-    assert_exit(&run(&["tag", "b/k", "c=3"]), 4, "modified concurrently");
+    assert_exit(&run(&["tag", "box/k", "c=3"]), 4, "modified concurrently");
 }
 
 #[test]
@@ -453,34 +470,34 @@ fn update_requires_the_object_and_keeps_its_labels() {
     let (peer, home) = (FakePeer::start(), home());
     fs::write(home.path().join("in.png"), b"new").unwrap();
     let run = |args: &[&str]| shoal(&[&peer.url], args, home.path());
-    assert_exit(&run(&["update", "in.png", "b/k"]), 3, "no peer has it");
-    peer.script("GET /api/v1/objects/b/k?meta", &[(200, &meta(peer.add_file(b"old").cid, 3))]);
-    assert_exit(&run(&["update", "in.png", "b/k"]), 0, "");
-    let recorded = &peer.recorded("PUT /api/v1/objects/b/k?tag=a%3D1")[0];
+    assert_exit(&run(&["update", "in.png", "box/k"]), 3, "no peer has it");
+    peer.script("GET /api/v1/objects/box/k?meta", &[(200, &meta(peer.add_file(b"old").cid, 3))]);
+    assert_exit(&run(&["update", "in.png", "box/k"]), 0, "");
+    let recorded = &peer.recorded("PUT /api/v1/objects/box/k?tag=a%3D1")[0];
     let sent = (&*recorded.headers["if-match"], &*recorded.headers["content-type"]);
     assert_eq!(sent, ("\"7\"", "text/plain"));
-    assert_exit(&run(&["update", "in.png", "b/k", "--if-match", "7"]), 0, "");
-    assert_eq!(peer.recorded("PUT /api/v1/objects/b/k")[1].headers["if-match"], "\"7\"");
+    assert_exit(&run(&["update", "in.png", "box/k", "--if-match", "7"]), 0, "");
+    assert_eq!(peer.recorded("PUT /api/v1/objects/box/k")[1].headers["if-match"], "\"7\"");
 }
 
 #[test]
 fn write_and_append_send_patch_requests() {
     let (peer, home) = (FakePeer::start(), home());
     let cid = peer.add_file(b"x").cid;
-    peer.script("PATCH /api/v1/objects/b/k?", &[(200, &meta(cid, 1))]);
+    peer.script("PATCH /api/v1/objects/box/k?", &[(200, &meta(cid, 1))]);
     fs::write(home.path().join("in"), b"hello").unwrap();
     let stdin = fs::File::open(home.path().join("in")).unwrap();
-    let mut write = command(&[&peer.url], &["write", "b/k", "--offset", "9"], home.path());
+    let mut write = command(&[&peer.url], &["write", "box/k", "--offset", "9"], home.path());
     assert_exit(&write.stdin(stdin).output().unwrap(), 0, "");
-    let recorded = &peer.recorded("PATCH /api/v1/objects/b/k?offset=9")[0];
+    let recorded = &peer.recorded("PATCH /api/v1/objects/box/k?offset=9")[0];
     assert_eq!(recorded.body, "hello");
     let row = json_of(&shoal(
         &[&peer.url],
-        &["append", "b/k", "in", "--json", "--if-match", "7"],
+        &["append", "box/k", "in", "--json", "--if-match", "7"],
         home.path(),
     ));
     assert_eq!(row["version"], "7");
-    let recorded = &peer.recorded("PATCH /api/v1/objects/b/k?append")[0];
+    let recorded = &peer.recorded("PATCH /api/v1/objects/box/k?append")[0];
     assert_eq!((&*recorded.body, &*recorded.headers["if-match"]), ("hello", "\"7\""));
 }
 
@@ -488,7 +505,7 @@ fn write_and_append_send_patch_requests() {
 fn piped_search_results_are_not_highlighted() {
     let (peer, home) = (FakePeer::start(), home());
     let hit = json!({
-        "cluster": "home\u{1b}[2J", "cluster_id": "00", "bucket": "b", "key": "os\u{1b}[2Jlo", "cid": "bafy", "size": 1,
+        "cluster": "home\u{1b}[2J", "cluster_id": "00", "bucket": "box", "key": "os\u{1b}[2Jlo", "cid": "bafy", "size": 1,
         "content_type": "text/plain", "owner": "ann", "tags": {}, "modified": "2024-01-01T00:00:00Z", "score": 1.0,
         "age_ms": 0, "marks": [{ "part": "key", "start": 0, "end": 4 }]
     });
@@ -496,7 +513,7 @@ fn piped_search_results_are_not_highlighted() {
     peer.script("GET /api/v1/search", &[(200, &found.to_string())]);
     let searched = shoal(&[&peer.url], &["search", "oslo"], home.path());
     assert_exit(&searched, 0, "");
-    assert!(text(&searched).ends_with("b/os [2Jlo  bafy\n"), "{searched:?}");
+    assert!(text(&searched).ends_with("box/os [2Jlo  bafy\n"), "{searched:?}");
     assert!(!text(&searched).contains('\u{1b}'), "{searched:?}");
 }
 

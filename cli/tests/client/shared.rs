@@ -10,7 +10,7 @@ const PULL: &str = "sync --delete shoal://Shared/Trip in";
 
 pub(crate) fn share(id: &str, name: &str, key: &str) -> Value {
     json!({
-        "id": id, "name": name, "bucket": "b", "key": key, "access": "write", "owner": "ann",
+        "id": id, "name": name, "bucket": "box", "key": key, "access": "write", "owner": "ann",
         "kind": if key.ends_with('/') { "folder" } else { "file" }, "moving": false,
     })
 }
@@ -19,7 +19,7 @@ fn receive(f: &Fixture, shares: &[Value]) {
     f.peer.script("GET /api/v1/shared", &[(200, &json!({ "shared": shares }).to_string())]);
 }
 
-/// Returns a peer that shares `b/p/` as `Trip`.
+/// Returns a peer that shares `box/p/` as `Trip`.
 pub(crate) fn trip() -> Fixture {
     let f = Fixture::new();
     f.remote(&["one", "two"]);
@@ -31,15 +31,15 @@ pub(crate) fn trip() -> Fixture {
 fn a_share_is_given_listed_and_revoked() {
     let f = Fixture::new();
     let grant = json!({
-        "id": "7", "bucket": "b", "key": "p/", "kind": "folder", "user": null, "group": "crew",
+        "id": "7", "bucket": "box", "key": "p/", "kind": "folder", "user": null, "group": "crew",
         "access": "write", "creator": "ann", "created": "2026", "state": "active", "no_trash": true,
     });
     f.peer.script("POST /api/v1/file-grants", &[(200, &grant.to_string())]);
-    let output = f.run("share create b/p/ --group crew --write");
-    assert_eq!(text(&output), "gave @crew write access to b/p/ (share 7)\n");
-    assert_exit(&output, 0, "shoal bucket versioning enable b");
+    let output = f.run("share create box/p/ --group crew --write");
+    assert_eq!(text(&output), "gave @crew write access to box/p/ (share 7)\n");
+    assert_exit(&output, 0, "shoal bucket versioning enable box");
     let sent: Value = serde_json::from_str(&f.peer.recorded("POST")[0].body).unwrap();
-    assert_eq!(sent, json!({ "bucket": "b", "key": "p/", "group": "crew", "access": "write" }));
+    assert_eq!(sent, json!({ "bucket": "box", "key": "p/", "group": "crew", "access": "write" }));
 
     let page = json!({ "grants": [grant], "next": null });
     f.peer.script("GET /api/v1/file-grants", &[(200, &page.to_string())]);
@@ -59,7 +59,7 @@ fn the_options_of_links_and_of_people_exclude_each_other() {
         "--user a --expires 1d",
         "--group b --max-files 1",
     ] {
-        let output = f.run(&format!("share create b/p/ {options}"));
+        let output = f.run(&format!("share create box/p/ {options}"));
         assert_eq!(output.status.code(), Some(2), "{options}");
     }
     assert_eq!(f.peer.requests_with("/api/"), 0);
@@ -76,7 +76,7 @@ fn commands_accept_paths_in_shared() {
     assert_exit(&f.run("download Shared/memo -o saved"), 0, "");
     assert_eq!(f.read("saved"), "one");
     assert_exit(&f.run("upload saved --to Shared/Trip"), 0, "");
-    assert_eq!(f.peer.requests_with("PUT /api/v1/objects/b/p/saved"), 1);
+    assert_eq!(f.peer.requests_with("PUT /api/v1/objects/box/p/saved"), 1);
 }
 
 #[test]
@@ -120,7 +120,7 @@ fn a_move_that_begins_during_the_listing_deletes_nothing() {
     let after = list.to_string();
     f.peer.script("GET /api/v1/shared", &[(200, &before), (200, &before), (200, &after)]);
     assert_exit(&f.run(PULL), 4, "being moved");
-    assert!(f.peer.requests_with("objects/b?prefix=p%2F") > 0);
+    assert!(f.peer.requests_with("objects/box?prefix=p%2F") > 0);
     assert_eq!(f.read("in/moved"), "moved");
 }
 
@@ -145,69 +145,35 @@ fn a_sync_continues_through_another_share_of_its_folder() {
 }
 
 #[test]
-fn a_misspelled_folder_creates_no_bucket() {
-    let f = trip();
-    f.local(&["one"]);
-    f.peer.script("GET /api/v1/home", &[(200, r#"{"bucket":"home-bob"}"#)]);
-    for (bucket, hint) in [("shared", "in Shared/"), ("home", "in home-bob/")] {
-        for command in ["sync in", "sync --two-way in", "upload in/one --to"] {
-            assert_exit(&f.run(&format!("{command} shoal://{bucket}/x/")), 3, hint);
-        }
-    }
-    assert_exit(&f.run("ls Home"), 2, "`shoal home`");
-    assert!(f.peer.recorded("PUT").is_empty());
-}
-
-#[test]
-fn buckets_named_shared_and_home_stay_usable() {
-    for name in ["shared", "home"] {
-        let f = Fixture::new();
-        f.local(&["one"]);
-        let upload = format!("upload in/one --to {name}/x/");
-        // This user has neither a home nor shares, so the upload may create the bucket.
-        assert_exit(&f.run(&upload), 0, "");
-
-        receive(&f, &[share("7", "Trip", "p/")]);
-        f.peer.script("GET /api/v1/home", &[(200, r#"{"bucket":"home-bob"}"#)]);
-        let bucket = json!({
-            "name": name, "owner": "bob", "created": "2026", "objects": 0, "versions": 0, "bytes": 0,
-        });
-        f.peer.script("GET /api/v1/buckets/", &[(200, &bucket.to_string())]);
-        assert_exit(&f.run(&upload), 0, "");
-        assert_eq!(f.peer.requests_with(&format!("PUT /api/v1/objects/{name}/x/one")), 2);
-    }
-}
-
-#[test]
 fn hints_name_options_that_any_user_can_use() {
     let f = trip();
     assert_exit(&f.run("cp Shared/Trip mine/"), 2, "`shoal cp Shared/Trip mine/ -r`");
     let (status, body) = refused(404, "not_found", "user crew does not exist");
     f.peer.script("POST /api/v1/file-grants", &[(status, &body)]);
-    assert_exit(&f.run("share create b/p/ --user crew"), 3, "for a group, use --group");
+    assert_exit(&f.run("share create box/p/ --user crew"), 3, "for a group, use --group");
 }
 
 #[test]
 fn a_removal_or_a_change_of_owner_says_what_becomes_of_shares() {
     let f = Fixture::new();
-    let given = json!({ "shares": [{ "id": "7", "kind": "share", "bucket": "b", "key": "p/",
+    let given = json!({ "shares": [{ "id": "7", "kind": "share", "bucket": "box", "key": "p/",
         "recipient": "@crew", "giver": "ann", "active": true }] });
     f.peer.script("GET /api/v1/users/ann/shares", &[(200, &given.to_string())]);
     f.peer.script("DELETE /api/v1/users/ann", &[(200, "")]);
-    assert_exit(&f.run("user rm ann"), 0, "ended share 7 of b/p/ with @crew");
+    assert_exit(&f.run("user rm ann"), 0, "ended share 7 of box/p/ with @crew");
 
-    let done = json!({ "buckets": ["b"], "pins": 0, "passed": given["shares"], "ended": [],
+    let done = json!({ "buckets": ["box"], "pins": 0, "passed": given["shares"], "ended": [],
         "was_disabled": true });
     f.peer.script("POST /api/v1/users/bob/handover", &[(200, &done.to_string())]);
     let output = f.run("user rm bob --to ann");
     assert_exit(&output, 0, "now work again");
-    assert!(text(&output).contains("passed share 7 of b/p/ with @crew to ann"));
+    assert!(text(&output).contains("passed share 7 of box/p/ with @crew to ann"));
 
     let bucket =
         r#"{"name":"c","owner":"ann","created":"2026","objects":0,"versions":0,"bytes":0}"#;
     f.peer.script("GET /api/v1/buckets/c", &[(200, bucket)]);
     f.peer.script("PATCH /api/v1/buckets/c", &[(200, bucket)]);
-    let before = given.to_string().replace(r#""b""#, r#""c""#);
+    let before = given.to_string().replace(r#""box""#, r#""c""#);
     let after = before.replace("true", "false");
     f.peer.script("GET /api/v1/users/ann/shares", &[(200, &before), (200, &after)]);
     let output = f.run("bucket set c --owner bob");

@@ -9,9 +9,9 @@ use crate::fake::{object, refused};
 use crate::folders::Fixture;
 use crate::{MIB, assert_exit};
 
-const PUSH: &str = "sync in shoal://b/p --delete";
-const PULL: &str = "sync shoal://b/p in --delete";
-const MIRROR_BACK: &str = "sync shoal://b/q shoal://b/p --delete";
+const PUSH: &str = "sync in shoal://box/p --delete";
+const PULL: &str = "sync shoal://box/p in --delete";
+const MIRROR_BACK: &str = "sync shoal://box/q shoal://box/p --delete";
 
 pub(crate) fn set_recoveries(f: &Fixture, recoveries: u64) {
     f.peer.script("GET /api/v1/cluster/settings", &[(200, &crate::fake::settings(recoveries))]);
@@ -19,8 +19,8 @@ pub(crate) fn set_recoveries(f: &Fixture, recoveries: u64) {
 
 fn row(f: &Fixture, key: &str, content: &str) -> Value {
     let stored = json!({ "cid": f.peer.add_file(content.as_bytes()).cid.to_string(), "size": content.len() });
-    let row = object("b", key, &stored, "text/x-kept");
-    f.peer.script(&format!("GET /api/v1/objects/b/{key}?meta"), &[(200, &row)]);
+    let row = object("box", key, &stored, "text/x-kept");
+    f.peer.script(&format!("GET /api/v1/objects/box/{key}?meta"), &[(200, &row)]);
     serde_json::from_str(&row).unwrap()
 }
 
@@ -35,8 +35,12 @@ fn an_equal_but_lost_object_is_sent_again() {
         let f = Fixture::new();
         f.local(&["intact", "lost"]);
         f.remote(&["intact", "lost"]);
-        list(&f, "objects/b?prefix=q", &[row(&f, "q/intact", "intact"), row(&f, "q/lost", "lost")]);
-        list(&f, "unreadable/b?prefix=p", &[row(&f, "p/lost", "lost")]);
+        list(
+            &f,
+            "objects/box?prefix=q",
+            &[row(&f, "q/intact", "intact"), row(&f, "q/lost", "lost")],
+        );
+        list(&f, "unreadable/box?prefix=p", &[row(&f, "p/lost", "lost")]);
         assert_eq!(f.counts(line, 0), [1, 1, 0, 0, 0], "{line}");
         assert_eq!(f.keys("PUT"), ["p/lost?tag=a%3D1"]);
     }
@@ -44,7 +48,7 @@ fn an_equal_but_lost_object_is_sent_again() {
 
 #[test]
 fn a_resumed_upload_resends_the_blocks_that_were_lost_meanwhile() {
-    for line in ["upload in/large", "upload in"] {
+    for line in ["upload --pin in/large", "upload --pin in"] {
         let f = Fixture::new();
         f.write("in/large", [vec![0; 31 * MIB], vec![1; MIB]].concat());
         let last_block = format!("PUT /api/v1/blocks/{}", Cid::of(Codec::Raw, &vec![1; MIB]));
@@ -68,7 +72,7 @@ fn a_stale_or_recovered_source_only_adds_files_until_it_is_trusted() {
         f.peer.state.lock().unwrap().is_stale = is_stale;
         set_recoveries(&f, u64::from(!is_stale));
         assert_eq!(f.counts(PULL, 4), [1, 0, 0, 1, 0]);
-        assert_eq!(f.counts("sync shoal://b/p in", 4), [0, 1, 0, 1, 0]);
+        assert_eq!(f.counts("sync shoal://box/p in", 4), [0, 1, 0, 1, 0]);
         assert_eq!(f.read("in/edited"), "newer content");
         assert_eq!(f.counts(&format!("{PULL} --trust-source"), 0), [1, 1, 0, 0, 1]);
 
@@ -93,7 +97,7 @@ fn a_mirror_does_not_copy_a_version_older_than_the_listed_one() {
     f.remote(&["a"]);
     let mut newer = row(&f, "q/a", "other");
     newer["version"] = "10".into();
-    list(&f, "objects/b?prefix=q", &[newer]);
+    list(&f, "objects/box?prefix=q", &[newer]);
     assert_exit(&f.run(MIRROR_BACK), 4, "went back to an older version");
     assert!(f.keys("PUT").is_empty());
 }
@@ -103,7 +107,7 @@ fn the_last_copy_of_a_renamed_and_lost_object_is_not_overwritten() {
     let f = Fixture::new();
     f.remote(&["log", "rotated"]);
     f.write("in/log", "rotated");
-    list(&f, "unreadable/b?prefix=p%2Frotated", &[row(&f, "p/rotated", "rotated")]);
+    list(&f, "unreadable/box?prefix=p%2Frotated", &[row(&f, "p/rotated", "rotated")]);
     assert_exit(&f.run(PULL), 7, "may be the last copy");
     assert_eq!(f.read("in/log"), "rotated");
 }
@@ -117,10 +121,10 @@ fn objects_that_no_sync_can_copy_are_never_deleted() {
         ["a", "gone", "sealed", "tree", "x//y"].map(|it| row(&f, &format!("p/{it}"), it));
     rows[2]["customer_key"] = true.into();
     rows[3]["content_type"] = "inode/directory".into();
-    list(&f, "objects/b?prefix=p", &rows);
+    list(&f, "objects/box?prefix=p", &rows);
     assert_eq!(f.counts(&format!("{PUSH} --trust-source"), 0), [0, 1, 3, 0, 1]);
-    list(&f, "objects/b?prefix=p", &rows[..3]);
-    list(&f, "objects/b?prefix=q", &[row(&f, "q/a", "a")]);
+    list(&f, "objects/box?prefix=p", &rows[..3]);
+    list(&f, "objects/box?prefix=q", &[row(&f, "q/a", "a")]);
     assert_eq!(f.counts(MIRROR_BACK, 0), [0, 1, 1, 0, 1]);
     assert_eq!(f.keys("DELETE"), ["p/gone", "p/gone"]);
 }
@@ -130,7 +134,7 @@ fn an_incomplete_copy_does_not_delete_from_its_original() {
     let f = Fixture::new();
     f.local(&["a", "refused"]);
     f.remote(&["a"]);
-    f.peer.script("PUT /api/v1/objects/b/p/refused", &[(403, &refused(403, "denied", "no").1)]);
+    f.peer.script("PUT /api/v1/objects/box/p/refused", &[(403, &refused(403, "denied", "no").1)]);
     assert_eq!(f.counts(PUSH, 5), [0, 1, 0, 1, 0]);
     assert_exit(&f.run(PULL), 4, "did not copy every file");
     fs::remove_file(f.path("in/refused")).unwrap();

@@ -15,8 +15,8 @@ use crate::folders::Fixture;
 use crate::sync_safety::set_recoveries;
 use crate::{MIB, assert_exit, bytes_of, command, eventually, missing_source, names_in};
 
-const PUSH: &str = "in shoal://b/p --delete --settle 20ms";
-const PULL: &str = "shoal://b/p in --delete";
+const PUSH: &str = "in shoal://box/p --delete --settle 20ms";
+const PULL: &str = "shoal://box/p in --delete";
 const NONE: [&str; 0] = [];
 
 /// A running watch, whose two output streams go to one file.
@@ -75,7 +75,7 @@ fn page(rows: &str) -> String {
 
 fn row(f: &Fixture, name: &str, content: &[u8]) -> String {
     let stored = json!({ "cid": f.peer.add_file(content).cid.to_string(), "size": content.len() });
-    object("b", &format!("p/{name}"), &stored, "text/plain")
+    object("box", &format!("p/{name}"), &stored, "text/plain")
 }
 
 /// Returns a fixture with these files on both sides, which also answers a listing of each alone.
@@ -84,7 +84,7 @@ fn identical(names: &[&str]) -> Fixture {
     f.local(names);
     f.remote(names);
     for name in names {
-        let request = format!("GET /api/v1/objects/b?prefix=p%2F{}&", name.replace('/', "%2F"));
+        let request = format!("GET /api/v1/objects/box?prefix=p%2F{}&", name.replace('/', "%2F"));
         f.peer.script(&request, &[(200, &page(&row(&f, name, name.as_bytes())))]);
     }
     f
@@ -98,7 +98,8 @@ fn bucket(f: &Fixture, created: &str, keys: &[&str]) {
             keys.iter().map(|key| json!({ "key": key, "object": null })).collect();
         json!({ "changes": changes, "cursor": "c", "more": false }).to_string()
     };
-    f.peer.script("GET /api/v1/changes/b", &[(200, &list(&[])), (200, &list(keys)), (SILENT, "")]);
+    f.peer
+        .script("GET /api/v1/changes/box", &[(200, &list(&[])), (200, &list(keys)), (SILENT, "")]);
 }
 
 #[test]
@@ -117,7 +118,7 @@ fn uploads_and_deletes_only_what_changed() {
     );
     assert_eq!(f.keys("DELETE"), ["p/d/old"]);
     assert_eq!(
-        f.peer.requests_with("objects/b?prefix=p%2F&"),
+        f.peer.requests_with("objects/box?prefix=p%2F&"),
         1,
         "the whole folder was listed again"
     );
@@ -136,7 +137,7 @@ fn a_replaced_directory_deletes_nothing_even_with_files_and_after_a_restart() {
     watch.wait_for("was unmounted or replaced; files kept: 2");
     assert_eq!(f.keys("DELETE"), NONE);
 
-    assert_exit(&f.run("sync in shoal://b/p --trust-source"), 0, "");
+    assert_exit(&f.run("sync in shoal://box/p --trust-source"), 0, "");
     watch.until(|| f.keys("DELETE").len() >= 2);
 }
 
@@ -154,7 +155,7 @@ fn a_source_that_was_empty_at_the_start_is_not_trusted_once_it_has_a_file() {
 #[test]
 fn the_first_watch_notices_a_source_that_was_replaced_since_a_single_sync() {
     let f = identical(&["a", "bb"]);
-    assert_exit(&f.run("sync in shoal://b/p"), 0, "");
+    assert_exit(&f.run("sync in shoal://box/p"), 0, "");
     fs::rename(f.path("in"), f.path("old")).unwrap();
     f.local(&["a"]);
     for _restart in 0..2 {
@@ -164,7 +165,7 @@ fn the_first_watch_notices_a_source_that_was_replaced_since_a_single_sync() {
 
     let f = identical(&["a", "bb"]);
     bucket(&f, "first", &[]);
-    assert_exit(&f.run("sync shoal://b/p in"), 0, "");
+    assert_exit(&f.run("sync shoal://box/p in"), 0, "");
     f.remote(&["a"]);
     bucket(&f, "recreated", &[]);
     Watch::start(&f, PULL).wait_for("replaced when the watch began; files kept: 1");
@@ -174,7 +175,7 @@ fn the_first_watch_notices_a_source_that_was_replaced_since_a_single_sync() {
 #[test]
 fn a_renamed_file_that_keeps_changing_is_stored_before_its_old_name_is_deleted() {
     let f = identical(&["log", "kept"]);
-    let watch = Watch::synced(&f, "in shoal://b/p --delete --settle 50ms");
+    let watch = Watch::synced(&f, "in shoal://box/p --delete --settle 50ms");
     let mut log = File::options().append(true).open(f.path("in/log")).unwrap();
     fs::rename(f.path("in/log"), f.path("in/new")).unwrap();
     watch.until(|| {
@@ -188,11 +189,11 @@ fn a_renamed_file_that_keeps_changing_is_stored_before_its_old_name_is_deleted()
 fn a_deletion_waits_for_a_file_that_failed_in_another_pass() {
     let f = identical(&["old", "kept"]);
     let watch = Watch::synced(&f, PUSH);
-    f.peer.script("PUT /api/v1/objects/b/p/new", &[(403, &refused(403, "denied", "no").1)]);
+    f.peer.script("PUT /api/v1/objects/box/p/new", &[(403, &refused(403, "denied", "no").1)]);
     f.write("in/new", "old, and edited");
     watch.wait_for("1 failed");
     fs::remove_file(f.path("in/old")).unwrap();
-    watch.until(|| f.peer.requests_with("objects/b?prefix=p%2Fold&") > 0);
+    watch.until(|| f.peer.requests_with("objects/box?prefix=p%2Fold&") > 0);
     let attempts = f.keys("PUT").len();
     watch.until(|| f.keys("PUT").len() > attempts);
     assert_eq!(f.keys("DELETE"), NONE);
@@ -211,7 +212,7 @@ fn a_recovered_source_deletes_nothing_until_it_is_trusted() {
     let watch = Watch::start(&f, PULL);
     watch.until(|| watch.log().matches("was recovered from a disaster").count() > 1);
     assert_eq!(f.read("in/newer"), "newer");
-    assert_exit(&f.run("sync shoal://b/p in --trust-source"), 0, "");
+    assert_exit(&f.run("sync shoal://box/p in --trust-source"), 0, "");
     watch.wait_for("1 deleted");
 }
 
@@ -220,11 +221,11 @@ fn a_removed_destination_bucket_is_refilled_at_once() {
     let f = identical(&["a"]);
     let watch = Watch::synced(&f, PUSH);
     let missing = refused(404, "not-found", "no such bucket").1;
-    for request in ["b?", "b?prefix=p%2F&"] {
+    for request in ["box?", "box?prefix=p%2F&"] {
         f.peer.script(&format!("GET /api/v1/objects/{request}"), &[(404, &missing)]);
     }
     f.local(&["new"]);
-    watch.wait_for("the destination has no bucket b");
+    watch.wait_for("the destination has no bucket box");
     watch.wait_for("2 transferred");
 }
 
@@ -255,7 +256,7 @@ fn max_delete_counts_across_passes() {
 fn catches_up_after_an_outage() {
     let f = identical(&["a"]);
     let watch = Watch::synced(&f, PUSH);
-    f.peer.script("GET /api/v1/objects/b?", &[(LOST, "")]);
+    f.peer.script("GET /api/v1/objects/box?", &[(LOST, "")]);
     f.local(&["new"]);
     watch.wait_for("the watch keeps trying");
     f.remote(&["a"]);
@@ -281,7 +282,7 @@ fn the_index_spares_unchanged_files_unless_it_is_corrupt_or_bypassed() {
     let (f, content) = (identical(&[]), bytes_of(1, 2 * MIB));
     f.write("in/large", &content);
     let listing = page(&row(&f, "large", &content));
-    f.peer.script("GET /api/v1/objects/b?prefix=p%2F&", &[(200, &listing)]);
+    f.peer.script("GET /api/v1/objects/box?prefix=p%2F&", &[(200, &listing)]);
     let reads = |line: &str| {
         let before = f.peer.requests_with("GET /api/v1/blocks/");
         Watch::synced(&f, line).terminate();
@@ -333,10 +334,10 @@ fn rejects_wrong_arguments() {
     for options in
         ["--watch --dry-run", "--watch --trust-source", "--settle 1s", "--watch --settle 0"]
     {
-        let output = f.run(&format!("sync in shoal://b/p {options}"));
+        let output = f.run(&format!("sync in shoal://box/p {options}"));
         assert_eq!(output.status.code(), Some(2), "{options}");
     }
-    let missing = f.run("sync missing shoal://b/p --watch");
+    let missing = f.run("sync missing shoal://box/p --watch");
     assert_exit(
         &missing,
         protocol_base::Kind::NotFound.exit_status().into(),

@@ -19,7 +19,9 @@ pub mod scope;
 pub mod share_binding;
 pub mod symlink;
 pub mod trash;
+pub mod tree;
 pub mod upload;
+pub mod usage;
 pub mod walk;
 
 use protocol_base::{Fault, Kind};

@@ -1,15 +1,15 @@
-//! Lists a remote folder: the objects whose keys start with a prefix and a slash.
+//! Lists a remote folder: the objects whose keys start with a prefix and a slash, or the entries of a tree.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
+use std::sync::Arc;
 
 use cli_base::target::{BucketPrefix, Name, split_cluster};
 use cli_client::endpoint::Endpoints;
-use cli_client::home::check_spelling;
 use cli_client::listing::{Pages, list_request};
 use cli_client::metadata::{cid_of, read_bucket};
-use cli_client::origin::Origin;
+use cli_client::origin::{Inside, Origin};
 use cli_client::request::ApiRequest;
 use cli_client::shared::SharedPath;
 use protocol_api::{FileAttributes, Listing, Object, SharedItem, Versions};
@@ -20,6 +20,7 @@ use super::filter::Filter;
 use super::report::Report;
 use super::scan::{LISTING_ENTRIES_MAX, too_large};
 use super::share_binding::{BindOptions, ShareBinding};
+use super::tree::{TreeEntry, TreeListing};
 use super::{FILE_ATTEMPTS_MAX, is_transient, symlink};
 
 /// A bucket, or a prefix that ends in a slash, so that the folder `a` never includes `ab`.
@@ -30,6 +31,9 @@ pub struct Folder {
     share: Option<Box<ShareBinding>>,
     /// The relative keys of the objects that have another path locally, by that path.
     aliases: BTreeMap<String, String>,
+    tree: Option<Arc<TreeListing>>,
+    /// Whether the folder is in another cluster, whose catalog has arrived only in part.
+    pub is_partial: bool,
 }
 
 /// The part of an object's metadata that a sync holds in memory.
@@ -45,6 +49,8 @@ pub struct RemoteFile {
     /// Whether it stores a symlink.
     pub is_symlink: bool,
     pub attributes: FileAttributes,
+    /// Set for an entry of a tree.
+    pub inside: Option<Arc<Inside>>,
 }
 
 /// The objects of a folder, indexed by their keys relative to that folder.
@@ -61,20 +67,42 @@ impl RemoteFile {
             is_tree: object.content_type == DIRECTORY_TYPE && object.size > 0,
             is_symlink: symlink::is_symlink(object),
             attributes: FileAttributes::parse(&object.metadata),
+            inside: None,
         })
     }
 
     pub fn origin<'a>(&'a self, name: &'a Name) -> Origin<'a> {
-        Origin::Object(name, Some(&self.version))
+        self.inside.as_deref().map_or(Origin::Object(name, Some(&self.version)), Origin::Inside)
     }
 }
 
 impl Folder {
-    pub fn new(mut location: BucketPrefix) -> Self {
-        if !location.prefix.is_empty() && !location.prefix.ends_with('/') {
-            location.prefix.push('/');
+    pub fn new(location: BucketPrefix) -> Self {
+        Self {
+            location: location.to_folder(),
+            share: None,
+            aliases: BTreeMap::new(),
+            tree: None,
+            is_partial: false,
         }
-        Self { location, share: None, aliases: BTreeMap::new() }
+    }
+
+    /// Returns a directory of a tree, which the user named as `location`.
+    pub fn of_tree(location: BucketPrefix, listing: TreeListing) -> Self {
+        Self { tree: Some(Arc::new(listing)), ..Self::new(location) }
+    }
+
+    /// Whether the folder is a tree or is in another cluster. It then has no versions, feed or record of losses.
+    pub fn is_foreign(&self) -> bool {
+        self.tree.is_some() || split_cluster(&self.location.bucket).is_some()
+    }
+
+    pub fn is_tree(&self) -> bool {
+        self.tree.is_some()
+    }
+
+    pub fn tree_entry(&self, relative: &str) -> Option<&TreeEntry> {
+        self.tree.as_ref()?.get(relative)
     }
 
     /// Returns the folder of exactly this share. In that of a shared file, the file's key is empty.
@@ -83,7 +111,8 @@ impl Folder {
     }
 
     fn bound(share: ShareBinding) -> Self {
-        Self { location: share.location(), share: Some(Box::new(share)), aliases: BTreeMap::new() }
+        let location = share.location();
+        Self { share: Some(Box::new(share)), location: location.clone(), ..Self::new(location) }
     }
 
     pub fn with_aliases(self, aliases: BTreeMap<String, String>) -> Self {
@@ -96,7 +125,6 @@ impl Folder {
         endpoints: &Endpoints,
         options: BindOptions<'_>,
     ) -> Result<Self, Fault> {
-        Box::pin(check_spelling(endpoints, &self.location.bucket)).await?;
         let Some(path) = SharedPath::of(&self.location) else { return Ok(self.clone()) };
         let share = Box::pin(ShareBinding::open(endpoints, path, options)).await?;
         Ok(Self::bound(share))
@@ -172,7 +200,13 @@ impl Folder {
         endpoints: &Endpoints,
         filter: &Filter,
     ) -> Result<Option<RemoteFiles>, Fault> {
-        let file = |name: Name, object: Object| RemoteFile::of(&name, &object);
+        let file = |name: Name, object: Object| {
+            let entry = self.tree_entry(&name.key[self.location.prefix.len()..]);
+            Ok(RemoteFile {
+                inside: entry.map(|it| Arc::clone(&it.inside)),
+                ..RemoteFile::of(&name, &object)?
+            })
+        };
         self.list_as(endpoints, filter, true, file).await
     }
 
@@ -185,31 +219,55 @@ impl Folder {
         convert: impl Fn(Name, Object) -> Result<T, Fault>,
     ) -> Result<Option<BTreeMap<String, T>>, Fault> {
         let mut files: Option<BTreeMap<String, T>> = None;
-        let request = list_request(&self.location, false).parameter_if(
-            "metadata",
-            (with_metadata && split_cluster(&self.location.bucket).is_none()).then_some(true),
-        );
+        let add = |relative: String, object| {
+            let files = files.get_or_insert_default();
+            if !filter.excludes_key(&relative) {
+                let key = format!("{}{relative}", self.location.prefix);
+                files.insert(
+                    relative,
+                    convert(Name { bucket: self.location.bucket.clone(), key }, object)?,
+                );
+            }
+            if files.len() > LISTING_ENTRIES_MAX { Err(too_large(self)) } else { Ok(()) }
+        };
+        Box::pin(self.for_each(endpoints, with_metadata, add)).await?;
+        Ok(files)
+    }
+
+    /// Passes each object to `visit`, with its relative key.
+    pub async fn for_each(
+        &self,
+        endpoints: &Endpoints,
+        with_metadata: bool,
+        mut visit: impl FnMut(String, Object) -> Result<(), Fault>,
+    ) -> Result<(), Fault> {
+        if let Some(tree) = &self.tree {
+            return tree
+                .iter()
+                .try_for_each(|(key, entry)| visit(key.clone(), entry.object.clone()));
+        }
+        let request = list_request(&self.location, false)
+            .parameter_if("metadata", (with_metadata && !self.is_foreign()).then_some(true));
         let mut pages = Pages::new(endpoints, request, None, None);
         while let Some(page) = pages.next::<Listing>().await? {
-            for mut info in page.objects {
-                let key = info.key.take().unwrap_or_default();
-                let name = Name { bucket: self.location.bucket.clone(), key };
-                let Some(relative) =
-                    name.key.strip_prefix(&self.location.prefix).map(str::to_owned)
-                else {
-                    let detail = format!("cannot list {self}: the response includes {name}");
+            for mut object in page.objects {
+                let key = object.key.take().unwrap_or_default();
+                let Some(relative) = key.strip_prefix(&self.location.prefix) else {
+                    let detail = format!("cannot list {self}: the response includes {key}");
                     return Err(Fault::new(Kind::Internal, detail));
                 };
-                let files = files.get_or_insert_default();
-                if !filter.excludes_key(&relative) {
-                    files.insert(relative, convert(name, info)?);
-                }
-                if files.len() > LISTING_ENTRIES_MAX {
-                    return Err(too_large(self));
-                }
+                visit(relative.to_owned(), object)?;
             }
         }
-        Ok(files)
+        Ok(())
+    }
+
+    /// Fails if a listing of the folder may lack files.
+    pub fn check_complete(&self) -> Result<(), Fault> {
+        let detail = format!(
+            "the list of files in {self} may be incomplete; run the same command again later"
+        );
+        if self.is_partial { Err(Fault::new(Kind::Unavailable, detail)) } else { Ok(()) }
     }
 
     /// Returns up to 1,000 versions of an object, newest first, if the user may list them.

@@ -63,7 +63,7 @@ impl Signer {
 
     /// Returns the value of [`MARK_ENTRY`].
     pub fn mark(&self, target: &[u8]) -> String {
-        format!("{}:{}", levels_up(target), self.sign(Cid::of(Codec::Raw, target)))
+        unsigned_mark(target) + &self.sign(Cid::of(Codec::Raw, target))
     }
 
     /// Returns the mark for a copy that `writer` makes in any cluster, if this user wrote the original.
@@ -93,6 +93,11 @@ impl Signer {
             self.user == owner && self.keys.iter().any(|key| signature(key, target) == signed);
         Some(Symlink { levels_up: levels_up.parse().ok()?, is_own })
     }
+}
+
+/// Returns the mark of a symlink whose writer is unknown.
+pub(crate) fn unsigned_mark(target: &[u8]) -> String {
+    format!("{}:", levels_up(target))
 }
 
 /// The signed CID has a fixed length, so a prefixed hash cannot be extended.
@@ -137,19 +142,26 @@ impl Confinement<'_> {
     ) -> Result<Option<&'static str>, Fault> {
         let Self { endpoints, folder, root, signer } = self;
         let cid = Cid::of(Codec::Raw, target);
-        let object = read_object(endpoints, &folder.listed_name(path), None).await?;
-        if signer.symlink_of(&object, cid).is_some_and(|link| link.is_own) {
-            return Ok(None);
+        // Whoever made a tree had all of it.
+        let mut readable = Some(String::new());
+        if !folder.is_foreign() {
+            let object = read_object(endpoints, &folder.listed_name(path), None).await?;
+            if signer.symlink_of(&object, cid).is_some_and(|link| link.is_own) {
+                return Ok(None);
+            }
+            readable = Box::pin(reach(endpoints, folder, &signer.user, path, cid)).await?;
         }
-        let reach = Box::pin(reach(endpoints, folder, &signer.user, path, cid)).await?;
         let link_at = async |path: &str| {
             let Some(cid) = listed_link(path) else {
                 return Ok(local_target(&root.join(path)).ok());
             };
             let name = folder.listed_name(path);
-            Ok(Some(endpoints.block(Origin::Object(&name, None), cid).await?.to_vec()))
+            let origin = folder
+                .tree_entry(path)
+                .map_or(Origin::Object(&name, None), |it| Origin::Inside(&it.inside));
+            Ok(Some(endpoints.block(origin, cid).await?.to_vec()))
         };
-        Box::pin(refusal(path, target, reach.as_deref(), link_at)).await
+        Box::pin(refusal(path, target, readable.as_deref(), link_at)).await
     }
 }
 

@@ -17,7 +17,7 @@ async fn upload_with_cli(daemon: &Daemon) {
     let file = File::create(home.path().join("a.HEIC")).unwrap();
     file.set_modified(UNIX_EPOCH + Duration::from_secs(MTIME.parse().unwrap())).unwrap();
     let output = Command::new(Path::new(env!("CARGO_BIN_EXE_shoald")).with_file_name("shoal"))
-        .args(["upload", "a.HEIC", "--to", "box/cli.HEIC", "--endpoint"])
+        .args(["upload", "a.HEIC", "--to", "shoal://box/cli.HEIC", "--endpoint"])
         .arg(format!("http://{}", daemon.address("daemon started", "http").await))
         .current_dir(&home)
         .env_clear()

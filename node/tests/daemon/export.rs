@@ -244,7 +244,7 @@ fn no_key_or_symlink_leads_out_of_the_output_and_dates_are_kept() {
     for (name, target) in links {
         symlink(target, source.join(name)).unwrap();
     }
-    laptop.retry(&daemon, &format!("upload {}", source.display()));
+    laptop.retry(&daemon, &format!("upload --pin {}", source.display()));
     let (long, absolute) = ("n".repeat(300), outside.join("file").display().to_string());
     let unusable =
         ["../../ssd/file", &absolute, &long, "a//b", "a/./b", "a", "slash/", "\x1b[2J/.."];

@@ -161,7 +161,7 @@ fn a_friends_folder_is_read_only_and_its_keys_stay_inside_the_download() {
 #[test]
 fn a_followed_folder_gets_later_files_and_search_names_both_holders() {
     let (ann, ben) = linked();
-    let add = "follow add ann:docs/trip --to copies/ann --max-size 1";
+    let add = "follow add ann:docs/trip --to shoal://copies/ann --max-size 1";
     ben.fails(&format!("{add} --publish"), 4, "friends");
     ben.run(add);
     ben.wait_for("doctor --json", "--max-size 1MB`");
@@ -182,10 +182,10 @@ fn a_follow_adopts_files_keeps_dates_and_both_homes_learn_that_publishing_has_en
     fs::write(&photo, "photo").unwrap();
     let taken = std::time::UNIX_EPOCH + std::time::Duration::from_secs(1_000_000_000);
     fs::File::options().write(true).open(&photo).unwrap().set_modified(taken).unwrap();
-    ann.run("upload photo.gif --to docs/trip/");
+    ann.run("upload photo.gif --to shoal://docs/trip/");
     ben.put("copies/ann/10:30/plan.txt", "plan");
     ben.run("cluster config --audience friends");
-    let add = "follow add ann:docs/trip --to copies/ann --max-size 1MB --publish";
+    let add = "follow add ann:docs/trip --to shoal://copies/ann --max-size 1MB --publish";
     ben.fails(add, 4, "--adopt");
     ben.run(&format!("{add} --adopt"));
     ben.wait_for(
@@ -210,7 +210,7 @@ fn a_follow_adopts_files_keeps_dates_and_both_homes_learn_that_publishing_has_en
 fn a_file_that_stays_public_does_not_hide_the_end_of_a_publication() {
     let (ann, ben) = linked();
     ann.put("docs/trip/flyer.txt", "flyer");
-    let add = "follow add ann:docs/trip --to copies/ann --max-size 1MB";
+    let add = "follow add ann:docs/trip --to shoal://copies/ann --max-size 1MB";
     ben.run(add);
     ben.wait_for("follow ls", "Up to date: 2 files");
     assert!(ann.run("unpublish --folder docs/trip").contains("friends keep the copies"));
@@ -234,13 +234,13 @@ fn a_follow_adopts_equal_bytes_in_other_chunks_without_fetching_them() {
     };
     ben.put("copies/ann/10:30/plan.txt", "plan");
     for name in ["equal", "edited"] {
-        upload(&ann, name, &bytes, "--to docs/trip/ --chunker fastcdc");
+        upload(&ann, name, &bytes, "--to shoal://docs/trip/ --chunker fastcdc");
     }
-    upload(&ben, "equal", &bytes, "--to copies/ann/");
+    upload(&ben, "equal", &bytes, "--to shoal://copies/ann/");
     *bytes.last_mut().unwrap() ^= 1;
-    upload(&ben, "edited", &bytes, "--to copies/ann/");
+    upload(&ben, "edited", &bytes, "--to shoal://copies/ann/");
     let listing = ben.run("ls -r copies --json");
-    ben.run("follow add ann:docs/trip --to copies/ann --max-size 20MB --adopt");
+    ben.run("follow add ann:docs/trip --to shoal://copies/ann --max-size 20MB --adopt");
     ben.wait_for("follow ls", "Up to date: 2 files. Different here, and so not updated: 1 file");
     assert_eq!(ben.run("ls -r copies --json"), listing);
     let metrics = ben.daemon.retry("GET /metrics", "");

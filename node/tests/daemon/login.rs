@@ -159,7 +159,7 @@ fn a_login_through_one_peer_survives_its_loss() {
     // A later login would also learn this URL, which leads nowhere.
     laptop.retry(&founder, "cluster config --url https://files.example");
     fs::write(laptop.home.path().join("file"), "content").unwrap();
-    laptop.retry(&founder, "upload file --to box/file");
+    laptop.retry(&founder, "upload file --to shoal://box/file");
 
     drop(founder);
     assert_eq!(laptop.retry(&others[0], "cat box/file"), "content");

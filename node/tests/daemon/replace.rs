@@ -177,7 +177,7 @@ fn a_drain_onto_a_machine_that_is_too_small_is_refused() {
     let mut random = Prng::new(1);
     let content: Vec<u8> = (0..1_500_000).flat_map(|_| random.next_u64().to_le_bytes()).collect();
     fs::write(laptop.home.path().join("file"), content).unwrap();
-    laptop.retry(&old, "upload file --to box/file");
+    laptop.retry(&old, "upload file --to shoal://box/file");
     let ticket = laptop.retry(&old, "cluster invite");
     let flags = ["--name=small", "--capacity=10MB", "--join", &ticket];
     let _new = Daemon::start(dirs[1].path(), "true", &flags);

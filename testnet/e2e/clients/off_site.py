@@ -104,7 +104,7 @@ def test_shapes(a: Site, b: Site) -> None:
     Path("tree/sub").mkdir(parents=True)
     Path("tree/sub/large").write_bytes(random_bytes("tree", 2 * MIB + 1))
     Path("tree/link").symlink_to("sub")
-    a.shoal("upload", "tree", "--to", f"{folder}/tree", "--tree")
+    a.shoal("upload", "tree", "--to", f"shoal://{folder}/tree", "--tree")
 
     assert len(sync(folder, folder, "--dry-run")["planned"]) == 9 and not b.objects("shapes")
     assert counts(sync(folder, folder)) == [9, 0, 0, 0]

@@ -10,7 +10,7 @@ from harness.cluster import Cluster
 from harness.processes import Result, Scope, run
 from harness.suite import Suite
 
-GROUPS = ["backups"]
+GROUPS = ["backups", "paths"]
 # Root could otherwise write to a read-only directory.
 AS_USER = ["setpriv", "--bounding-set=-dac_override,-dac_read_search"] if os.geteuid() == 0 else []
 

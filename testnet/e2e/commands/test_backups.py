@@ -84,7 +84,6 @@ def assert_restored(source: Path, copy: Path, is_exact: bool, context: object, i
 
 
 def test_random_trees(ann: Person) -> None:
-    ann.shoal("home", "--create")
     for seed in range(40 if ann.full else 4):
         random = Random(seed)
         source = ann.directory / f"tree{seed}"

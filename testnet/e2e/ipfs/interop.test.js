@@ -78,7 +78,7 @@ test("Kubo's CARs are imported, read and exported unchanged", () => {
 });
 
 test("Shoal's CARs are imported by Kubo, which computes the same CIDs", () => {
-  roots.shoal = firstWord(cluster.shoal(["upload", "tree"]));
+  roots.shoal = firstWord(cluster.shoal(["upload", "--pin", "tree"]));
   cluster.shoal(["car", "export", roots.shoal, "-o", "shoal.car"]);
   const kubo = offlineKubo("target");
   assert.match(
@@ -91,7 +91,9 @@ test("Shoal's CARs are imported by Kubo, which computes the same CIDs", () => {
 
   kubo(["config", "profile", "apply", "unixfs-v1-2025"]);
   assert.equal(firstWord(kubo(["add", "-Qr", "--only-hash", "tree"])), roots.shoal);
-  const file = firstWord(cluster.shoal(["upload", "tree/large.bin", "--to", "docs/large.bin"]));
+  const file = firstWord(
+    cluster.shoal(["upload", "tree/large.bin", "--to", "shoal://docs/large.bin"]),
+  );
   const imported = kubo(["dag", "import"], cluster.shoal(["car", "export", "docs/large.bin"]));
   assert.match(imported.toString(), RegExp(`${file}\\s+success`));
 });

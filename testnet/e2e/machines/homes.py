@@ -117,7 +117,7 @@ class Home(Cluster):
         eventually(check)
 
     def publish(self, folder):
-        self.shoal("upload", folder, "--to", f"shared/{folder}")
+        self.shoal("upload", folder, "--to", f"shoal://shared/{folder}")
         self.shoal("publish", "--folder", f"shared/{folder}/")
 
     def find(self, word, count):
@@ -132,7 +132,7 @@ class Home(Cluster):
 
     def follow(self, origin, folder, *flags):
         self.shoal("bucket", "create", "copies")
-        self.shoal("follow", "add", f"{origin}:shared/{folder}", f"--to=copies/{folder}", "--max-size=1GiB", *flags)
+        self.shoal("follow", "add", f"{origin}:shared/{folder}", f"--to=shoal://copies/{folder}", "--max-size=1GiB", *flags)
 
     def wait_for_copy(self, folder):
         def check():

@@ -50,7 +50,7 @@ class Machines(Cluster):
         name = f"files/{len(self.files)}"
         self.files[name] = random_bytes(name, 300_000)
         Path("upload").write_bytes(self.files[name])
-        self.shoal("upload", "upload", "--to", name, through=through)
+        self.shoal("upload", "upload", "--to", f"shoal://{name}", through=through)
 
     def assert_files(self, peers, **trust):
         assert self.files and peers

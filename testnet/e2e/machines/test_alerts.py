@@ -143,7 +143,7 @@ def check_alerts(suite: Suite, speedup: int) -> None:
 
 def lose_a_file(hosts: list[Host]) -> None:
     hosts[0].path("/etc/letter").write_bytes(random.Random(1).randbytes(500_000))
-    shoal(hosts[0], "upload", "/etc/letter", "--to", "letters/letter")
+    shoal(hosts[0], "upload", "/etc/letter", "--to", "shoal://letters/letter")
     for host in hosts:
         host.run("systemctl", "stop", "shoald")
         host.run("find", "/var/lib/shoal", "-name", "*.segment", "-delete")

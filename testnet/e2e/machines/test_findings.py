@@ -320,7 +320,7 @@ def copy_is_over_its_limit(home):
     origin.put("docs/trip/plan", b"plan")
     origin.shoal("publish", "--folder", "docs/trip")
     home.shoal("friend", "add", origin.query("friend", "invite")["ticket"], "--as", "ann")
-    eventually(lambda: home.shoal("follow", "add", "ann:docs/trip", "--to", "copies/ann", "--max-size", "1"))
+    eventually(lambda: home.shoal("follow", "add", "ann:docs/trip", "--to", "shoal://copies/ann", "--max-size", "1"))
     finding = yield "follows", "leaves no room", "no longer stalled"
     home.follow_advice(finding, "follow set")
 

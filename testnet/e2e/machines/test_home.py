@@ -66,7 +66,7 @@ def test_without_landlock(suite):
     install(host)
     type_on(host, *SETUP, "--cluster", CLUSTER)
     host.path("/root/lease.pdf").write_text(LEASE)
-    host.run("shoal", "upload", "/root/lease.pdf", "--to", "papers/")
+    host.run("shoal", "upload", "/root/lease.pdf", "--to", "shoal://papers/")
     host.run("shoal", "bucket", "set", "papers", "--index-contents", "true")
     wait_until("a word in the PDF", lambda: "lease.pdf" in host.run("shoal", "search", "harbour").stdout, 0.5)
 

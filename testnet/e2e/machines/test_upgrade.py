@@ -129,7 +129,7 @@ def test_released_cluster(suite):
     folders = {home: make_folder(f"{home.name}files", 5, 3 * MIB) for home in (hub, ann, old)}
     for home in (hub, ann):
         home.publish(folders[home])
-    old.shoal("upload", folders[old], "--to", "shared/oldfiles")
+    old.shoal("upload", folders[old], "--to", "shoal://shared/oldfiles")
     old.shoal("publish", "--recursive", "shared/oldfiles/")
 
     for reader, origin in [(old, hub), (hub, old), (ann, old)]:

@@ -56,7 +56,7 @@ def main(suite: Suite) -> None:
         run("rclone", "copy", "--transfers=16", "--ignore-times", source, target)
     for name in ["deleted", "forgotten"]:
         (suite.directory / name).write_text(f"the marker that is {name}")
-        cluster.shoal("upload", suite.directory / name, "--to", f"markers/{name}")
+        cluster.shoal("upload", suite.directory / name, "--to", f"shoal://markers/{name}")
     collect_after(cluster, "rm", "markers/deleted")
 
     cluster.recover(backup)

@@ -58,7 +58,7 @@ def test_released_cluster(scope, suite):
         publish(origin, word, [reader])
         reader.shoal("bucket", "create", "copies")
         folder = f"{origin.api('GET', 'cluster')['id']}:{word}/"
-        reader.shoal("follow", "add", folder, "--to=copies/theirs", "--max-size=1GiB")
+        reader.shoal("follow", "add", folder, "--to=shoal://copies/theirs", "--max-size=1GiB")
         assert eventually(partial(reader.get, f"copies/theirs/{word}")) == word.encode()
         origin.shoal("bucket", "set", word, "--index-contents=true")
         text = f"fog{word} is expected".encode()

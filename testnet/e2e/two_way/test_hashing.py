@@ -45,7 +45,7 @@ def test_hash_passes(fixture: Fixture) -> None:
             target.mkdir()
             (source / "file").write_bytes(content)
             upload, download = {
-                "plain": (["upload", source / "file", "--to", remote], ["download", remote, "-o", target / "file"]),
+                "plain": (["upload", source / "file", "--to", f"shoal://{remote}"], ["download", remote, "-o", target / "file"]),
                 "one-way": (["sync", source, f"shoal://{remote}"], ["sync", f"shoal://{remote}", target]),
                 "two-way": [["sync", "--two-way", side, f"shoal://{remote}"] for side in (source, target)],
             }[mode]

@@ -105,7 +105,7 @@ async fn read(
 
 /// Uploads a file and returns its CID.
 pub(super) async fn upload(url: &str, path: &Path) -> anyhow::Result<(String, Run)> {
-    let run = run(url, &["upload", "--json", text(path)?]).await?;
+    let run = run(url, &["upload", "--pin", "--json", text(path)?]).await?;
     let rows: Value =
         serde_json::from_slice(&run.stdout).context("shoal upload printed no JSON")?;
     let cid =

@@ -100,7 +100,7 @@ async fn measure(
     }
 
     let file = scratch.write("mirror-source", Content { seed: 43, size })?;
-    let arguments = ["upload", client::text(&file)?, "--to", "data/object"];
+    let arguments = ["upload", client::text(&file)?, "--to", "shoal://data/object"];
     client::run_with_cache(source, &arguments, Some(home.as_path())).await?;
     let first = sync(&home, &relays).await?;
     let file = scratch.write("mirror-source", Content { seed: 44, size: APPENDED_BYTES })?;

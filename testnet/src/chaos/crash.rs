@@ -65,7 +65,7 @@ fn ensure_only(folder: &Path, name: Option<&str>) -> anyhow::Result<()> {
 /// A pipe cannot be replayed, so the client must fail with a clear error.
 async fn pipe_into_killed_peer(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<()> {
     let (folder, url) = (cluster.files()?, cluster.url("a0")?);
-    let mut child = start("shoal", &folder, &["--endpoint", &url, "upload", "-"])?;
+    let mut child = start("shoal", &folder, &["--endpoint", &url, "upload", "--pin", "-"])?;
     let mut pipe = child.stdin.take().context("the pipe is closed")?;
     let bytes = LARGE.slice(0, 32 << 20);
     let written = within(TIMEOUT, "the client", pipe.write_all(&bytes)).await?;
@@ -84,18 +84,19 @@ async fn file_into_killed_peer(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::
     let (first, second) = (cluster.url("a0")?, cluster.url("a1")?);
 
     // The only endpoint dies. The client reports it, and a retry through another endpoint succeeds.
-    let child = start("shoal", &folder, &["--endpoint", &first, "upload", "large"])?;
+    let child = start("shoal", &folder, &["--endpoint", &first, "upload", "--pin", "large"])?;
     kill_during_upload(ctx, cluster, "a0", 0).await?;
     expect_upload_error(end(child).await?, &first)?;
     ensure_only(&folder, Some("large"))?;
-    let retried = shoal(&folder, &[&first, &second], &["upload", "large"]).await?.expect(0)?;
+    let retried =
+        shoal(&folder, &[&first, &second], &["upload", "--pin", "large"]).await?.expect(0)?;
     ctx.http.check(&cluster.url("a2")?, retried.cid()?, LARGE).await?;
     ctx.http.delete(&second, retried.cid()?).await?;
     cluster.net().restart("a0").await?;
 
     // One of two endpoints dies, and the client fails over to the other.
     let before = ctx.http.metric(&first, "shoal_store_block_bytes_total").await?;
-    let named = ["--endpoint", &first, "--endpoint", &second, "upload", "large"];
+    let named = ["--endpoint", &first, "--endpoint", &second, "upload", "--pin", "large"];
     let child = start("shoal", &folder, &named)?;
     kill_during_upload(ctx, cluster, "a0", before).await?;
     let uploaded = end(child).await?.expect(0)?;

@@ -51,7 +51,7 @@ async fn round_trip(cluster: &mut TestCluster) -> anyhow::Result<()> {
     }
     symlink(".", files.join("tree/loop"))?;
     symlink("nothing", files.join("tree/dangling"))?;
-    json(cluster, "upload tree/-rf --to backup/tree-sibling").await?;
+    json(cluster, "upload tree/-rf --to shoal://backup/tree-sibling").await?;
 
     let (up, down) = ("sync tree shoal://backup/tree --delete", "sync shoal://backup/tree out");
     for (line, after) in [(up, 1 << 20), (down, 4 << 10)] {
@@ -80,7 +80,7 @@ async fn round_trip(cluster: &mut TestCluster) -> anyhow::Result<()> {
     ensure!(json(cluster, "ls -r backup").await? == before, "the second sync created versions");
 
     // New content with the same size and mtime is found, and the object keeps its labels.
-    json(cluster, "upload tree/d0/f0 --to backup/tree/d0/f0 --tag a=1 --public").await?;
+    json(cluster, "upload tree/d0/f0 --to shoal://backup/tree/d0/f0 --tag a=1 --public").await?;
     overwrite(&files.join("tree/d0/f0"), 0)?;
     ensure!(json(cluster, up).await?["transferred"] == 1, "the edit was not uploaded");
     let object = json(cluster, "stat backup/tree/d0/f0").await?;
@@ -109,7 +109,7 @@ async fn resume(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<()> {
     ensure!(killed.status.is_none(), "the client ended before it was killed");
     // The file changes between the runs, in a part that was already sent.
     write(&path, content)?;
-    let line = "upload large/disk --to backup/large/disk";
+    let line = "upload large/disk --to shoal://backup/large/disk";
     let client = ProxiedClient::new(cluster).await?;
     let (resumed, sent) = client.run(&files, line, 0, |_| Ok(())).await?;
     ctx.http.check(&cluster.url("a1")?, resumed.expect(0)?.cid()?, content).await?;
@@ -120,11 +120,11 @@ async fn resume(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<()> {
 
 async fn failed_writes(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<()> {
     let files = cluster.files()?;
-    json(cluster, "upload tree/-rf --to backup/good").await?;
+    json(cluster, "upload tree/-rf --to shoal://backup/good").await?;
     let before = json(cluster, "versions backup/good").await?;
     for line in [
-        "upload large/disk --to backup/good",
-        "upload large/disk --to backup/good --replicas 3",
+        "upload large/disk --to shoal://backup/good",
+        "upload large/disk --to shoal://backup/good --replicas 3",
         "update large/disk backup/good",
         "write backup/good large/disk --offset 0",
         "append backup/good large/disk",

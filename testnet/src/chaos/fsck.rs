@@ -122,7 +122,9 @@ async fn lost_leaf(ctx: &Ctx) -> anyhow::Result<()> {
     expect_loss_reported(ctx, &cluster, &url).await.context("after a restart")?;
 
     std::fs::write(folder.join("original"), read.slice(0, read.size))?;
-    shoal(&folder, &[&url], &["upload", "original", "--to", "box/read"]).await?.expect(0)?;
+    shoal(&folder, &[&url], &["upload", "original", "--to", "shoal://box/read"])
+        .await?
+        .expect(0)?;
     call(ctx.http.request(Method::GET, &object)).await.done()?;
     wait_for_health(ctx, &url, |status| status.health.lost_objects == 0).await?;
 

@@ -61,7 +61,7 @@ async fn cli_must_be_refused(
 ) -> anyhow::Result<()> {
     let folder = cluster.files()?;
     write(&folder.join("large"), content)?;
-    let ended = shoal(&folder, &[url], &["upload", "large"]).await?;
+    let ended = shoal(&folder, &[url], &["upload", "--pin", "large"]).await?;
     ended.expect(5)?.expect_one_line(&["large", "full"])?;
     Ok(())
 }

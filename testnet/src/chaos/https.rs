@@ -21,7 +21,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
 
     let content = Content { seed: 1, size: 3 << 20 }.slice(0, 3 << 20);
     fs::write(files.join("sent"), &content)?;
-    shoal(&files, &[&a0], &["--ca-cert", ca, "upload", "sent", "--to", "box/file"])
+    shoal(&files, &[&a0], &["--ca-cert", ca, "upload", "sent", "--to", "shoal://box/file"])
         .await?
         .expect(0)?;
     cluster.net().restart("a1").await?;

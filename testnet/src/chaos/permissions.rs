@@ -56,7 +56,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     };
 
     let admin = Client { cluster: &cluster, token: None };
-    let secret = admin.exits(0, "upload note --to vault/note").await?.cid()?.to_owned();
+    let secret = admin.exits(0, "upload note --to shoal://vault/note").await?.cid()?.to_owned();
     admin.run("bucket create team").await?;
     admin.run("user create ann --restricted").await?;
     admin.run("grant team --user ann --write").await?;
@@ -79,7 +79,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let tail = format!("cat team/tree/large --range {}-{}", LARGE.size, LARGE.size + 11);
     ensure!(ann.run(&tail).await? == "confidential", "the appended bytes differ");
 
-    let pinned = ann.exits(0, "upload tree").await?.cid()?.to_owned();
+    let pinned = ann.exits(0, "upload --pin tree").await?.cid()?.to_owned();
     ann.run(&format!("download {pinned} -o pinned")).await?;
     has("pinned/large", LARGE)?;
     ann.run("lock team/job -- true").await?;

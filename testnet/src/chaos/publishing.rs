@@ -116,12 +116,12 @@ async fn directory(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<()> {
     let deep = files.join("abyss").join("d/".repeat(BLOCK_PATH_LENGTH_MAX + 1));
     fs::create_dir_all(deep)?;
     fs::write(files.join("secret"), "secret")?;
-    let secret = command(cluster, "a0", "upload secret --to trees/secret").await?;
-    let upload = "upload survey --to trees/survey --tree --tag sea=kattegat";
+    let secret = command(cluster, "a0", "upload secret --to shoal://trees/secret").await?;
+    let upload = "upload survey --to shoal://trees/survey --tree --tag sea=kattegat";
     let root = command(cluster, "a0", upload).await?.cid()?.to_owned();
     exits(cluster, "b0", NOT_FOUND, &format!("download {root} --import kept/survey")).await?;
     command(cluster, "a0", "publish trees/survey").await?;
-    command(cluster, "a0", "upload abyss --to trees/abyss --tree --public").await?;
+    command(cluster, "a0", "upload abyss --to shoal://trees/abyss --tree --public").await?;
 
     // This import fails after it has stored blocks.
     let abyss = found_one(ctx, &b0, "abyss", "abyss").await?.cid;
@@ -147,7 +147,7 @@ async fn directory(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<()> {
     ensure!(shown.contains("sea=kattegat") && !shown.contains("public"), "{shown}");
     command(cluster, "b1", "download kept/survey -o copy").await?;
     // Equal CIDs mean equal names, contents, symlinks and empty directories.
-    let copy = command(cluster, "b1", "upload copy").await?;
+    let copy = command(cluster, "b1", "upload --pin copy").await?;
     ensure!(copy.cid()? == root, "the downloaded tree differs");
     ensure!(
         fs::read_link(files.join("copy/link"))? == Path::new("nested/deeper/large"),

@@ -95,8 +95,10 @@ async fn directories(cluster: &TestCluster, url: &str) -> anyhow::Result<(String
         std::fs::create_dir_all(path.parent().context("the path has no parent directory")?)?;
         std::fs::write(path, text.repeat(1_000))?;
     }
-    let folder = shoal(&files, &[url], &["upload", "tree"]).await?.expect(0)?.cid()?.to_owned();
-    let hidden = shoal(&files, &[url], &["upload", "hidden"]).await?.expect(0)?.cid()?.to_owned();
+    let folder =
+        shoal(&files, &[url], &["upload", "--pin", "tree"]).await?.expect(0)?.cid()?.to_owned();
+    let hidden =
+        shoal(&files, &[url], &["upload", "--pin", "hidden"]).await?.expect(0)?.cid()?.to_owned();
     let published = shoal(&files, &[url], &["publish", &folder]).await?.expect(0)?;
     ensure!(published.out.contains(&folder), "{}", published.out);
     Ok((folder, hidden))

@@ -67,7 +67,7 @@ async fn file(
     let (folder, url) = (cluster.files()?, cluster.url("a0")?);
     let path = folder.join(&vector.name);
     write(&path, content)?;
-    let uploaded = shoal(&folder, &[&url], &["upload", &vector.name]).await?.expect(0)?;
+    let uploaded = shoal(&folder, &[&url], &["upload", "--pin", &vector.name]).await?.expect(0)?;
     std::fs::remove_file(&path)?;
     ensure!(uploaded.cid()? == vector.cid, "{} instead of {}", uploaded.cid()?, vector.cid);
     // Spot-check a few ranges, then delete the content, because the largest would fill a small
@@ -90,7 +90,7 @@ async fn directory(cluster: &TestCluster, vector: &Vector) -> anyhow::Result<()>
         std::fs::create_dir_all(file.parent().context("the path has no parent directory")?)?;
         write(&file, Content { seed: number, size })?;
     }
-    let uploaded = shoal(&folder, &[&url], &["upload", &vector.name]).await?.expect(0)?;
+    let uploaded = shoal(&folder, &[&url], &["upload", "--pin", &vector.name]).await?.expect(0)?;
     ensure!(uploaded.cid()? == vector.cid, "{} instead of {}", uploaded.cid()?, vector.cid);
     let copy = folder.join("copy");
     shoal(&folder, &[&url], &["download", &vector.cid, "-o", "copy"]).await?.expect(0)?;

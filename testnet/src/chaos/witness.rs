@@ -153,7 +153,7 @@ async fn kill_under_load(
     // The CLI uploads block by block.
     let dir = cluster.files()?;
     std::fs::write(dir.join(victim), victim.repeat(1 << 20))?;
-    shoal(&dir, &[url], &["upload", victim, "--to", &format!("files/{victim}")])
+    shoal(&dir, &[url], &["upload", victim, "--to", &format!("shoal://files/{victim}")])
         .await?
         .expect(0)?;
     read_all(ctx, url, files).await

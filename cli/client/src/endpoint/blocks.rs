@@ -16,7 +16,7 @@ use tokio::time::sleep;
 
 use super::{Endpoint, Endpoints, REQUEST_TIMEOUT, Routing};
 use crate::error::EndpointError;
-use crate::origin::Origin;
+use crate::origin::{Inside, Origin};
 use crate::request::ApiRequest;
 use crate::response::{body, verify_block};
 
@@ -48,6 +48,11 @@ impl Endpoints {
         ancestors: &[Cid],
         cid: Cid,
     ) -> Result<Bytes, Fault> {
+        let ancestors = match origin {
+            Origin::Inside(Inside { content: Some(content), .. }) => return Ok(content.clone()),
+            Origin::Inside(inside) => &[&inside.ancestors, ancestors].concat(),
+            Origin::Cid | Origin::Object(..) => ancestors,
+        };
         self.pace_download(Box::pin(self.fetch_block(origin, ancestors, cid))).await
     }
 

@@ -3,7 +3,7 @@
 use cli_base::failure::Failure;
 use cli_base::output;
 use cli_base::target::SCHEME;
-use cli_client::profile::{self, Profiles};
+use cli_client::profile::{self, ConnectionOptions, Profiles};
 use cli_transfer::remote::Folder;
 use protocol_base::{Fault, Kind};
 
@@ -12,12 +12,17 @@ use super::runner_status::RunnerStatus;
 use super::{HOW_TO_RUN, files, print_result, service};
 use crate::args::Common;
 use crate::args::folder::AddFolder;
+use crate::paths::{Resolver, Use};
 
 pub(super) async fn run(options: &Common, args: &AddFolder) -> Result<(), Failure> {
+    let profile = saved_profile(options)?;
+    let endpoints = profile::endpoints(&ConnectionOptions::of_profile(&profile))?;
+    let remote =
+        Box::pin(Resolver::new(&endpoints).lasting(&args.remote, Use::WriteFolder)).await?;
     let folder = RegisteredFolder {
         directory: files::resolve(&args.directory)?,
-        remote: format!("{SCHEME}{}", Folder::new(args.remote.clone())),
-        profile: saved_profile(options)?,
+        remote: format!("{SCHEME}{}", Folder::new(remote)),
+        profile,
         paused: false,
         exclude: args.exclude.clone(),
         limit_upload: args.limit_upload,

@@ -13,8 +13,8 @@ use protocol_api::{TrashEntry, Versions};
 use protocol_base::{Fault, Kind};
 
 use crate::args::Restore;
-use crate::commands::place::{self, Place};
 use crate::commands::{suggest, trash};
+use crate::paths::presence::{self, Presence};
 
 const NOT_IN_TRASH: &str = "the trash holds nothing there; in a bucket that keeps versions, --at \
                             TIME also undoes renames and overwrites";
@@ -25,10 +25,11 @@ const NOT_IN_TRASH: &str = "the trash holds nothing there; in a bucket that keep
 /// Without `-r`, a folder is restored only if all of it was deleted and it would stay private.
 pub(super) async fn from_trash(
     endpoints: &Endpoints,
+    target: &BucketPrefix,
     args: &Restore,
     report: &Report,
 ) -> Result<BTreeMap<String, String>, Fault> {
-    let Restore { target, recursive, .. } = args;
+    let recursive = &args.recursive;
     let fault = |kind, reason: &str| Fault::new(kind, format!("cannot restore {target}: {reason}"));
     let needs_recursive = |reason: &str| {
         let command = suggest::recursive().unwrap_or_else(|| "shoal restore -r".to_owned());
@@ -36,21 +37,21 @@ pub(super) async fn from_trash(
     };
     let mut entries = trash::entries(endpoints, target, *recursive).await?;
     if entries.is_empty() && !recursive {
-        match place::resolve(endpoints, target).await? {
-            Place::File | Place::Both => {
+        match presence::of(endpoints, target).await? {
+            Presence::File | Presence::Both => {
                 return Err(fault(Kind::Invalid, &version_advice(endpoints, target).await));
             }
-            Place::Folder => return Err(needs_recursive("it is a folder that still exists")),
-            Place::DeletedFolder if !stays_private(endpoints, target).await => {
+            Presence::Folder => return Err(needs_recursive("it is a folder that still exists")),
+            Presence::DeletedFolder if !stays_private(endpoints, target).await => {
                 return Err(needs_recursive("it is a folder that may be public once it is back"));
             }
-            Place::DeletedFolder | Place::DeletedFile => {
+            Presence::DeletedFolder | Presence::DeletedFile => {
                 entries = trash::entries(endpoints, target, true).await?;
             }
-            Place::Nothing => {}
+            Presence::Nothing => {}
         }
     }
-    let withheld: Vec<_> = entries.extract_if(.., |it| is_withheld(args, it)).collect();
+    let withheld: Vec<_> = entries.extract_if(.., |it| is_withheld(target, args, it)).collect();
     withheld.iter().for_each(|entry| report.fail(withheld_fault(target, &entry.key)));
     let versions = entries.into_iter().filter_map(|entry| {
         if entry.version.is_none() {
@@ -66,8 +67,8 @@ pub(super) async fn from_trash(
     }
 }
 
-pub(super) fn is_withheld(args: &Restore, entry: &TrashEntry) -> bool {
-    entry.gains_readers && !args.force && entry.key != args.target.prefix
+pub(super) fn is_withheld(target: &BucketPrefix, args: &Restore, entry: &TrashEntry) -> bool {
+    entry.gains_readers && !args.force && entry.key != target.prefix
 }
 
 pub(super) fn withheld_fault(target: &BucketPrefix, key: &str) -> Fault {

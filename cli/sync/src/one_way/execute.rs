@@ -59,6 +59,7 @@ impl<T: Transport> Execution<'_, T> {
         // If a shared folder began to move during the listing, its files look deleted.
         if let Some(source) = self.lineage.remote_source() {
             source.folder.check_share(source.endpoints).await?;
+            source.folder.check_complete().unwrap_or_else(|fault| report.fail(fault));
         }
         state.delete = delete;
         state.trust_source = trust_source;
@@ -124,7 +125,10 @@ impl<T: Transport> Execution<'_, T> {
         let mut lost = BTreeMap::new();
         // The check lists the folder, which the recipient of a single file may not do. No other
         // local file is overwritten then, and a failed download leaves the old copy.
-        if let Some(source) = self.lineage.remote_source().filter(|it| !it.folder.is_shared_file())
+        if let Some(source) = self
+            .lineage
+            .remote_source()
+            .filter(|it| !it.folder.is_shared_file() && !it.folder.is_foreign())
         {
             let pass = self.options.pass.filter(|it| it.scope.is_some() && state.destroys_early());
             let in_other_passes = pass.map(|pass| pass.queue.backlog().oldest_paths());

@@ -48,7 +48,8 @@ pub(crate) struct Lineage<'a> {
     pub(crate) known_bucket: Option<String>,
     /// The only source to accept, if the destination itself records where it came from.
     pub(crate) required_identity: Option<&'a str>,
-    /// False for a command that has no `--trust-source` and overwrites only with `--force`.
+    /// False for a command that has no `--trust-source` and overwrites only with `--force`, and for a
+    /// source whose cluster tells nothing of its history.
     pub(crate) checks_source: bool,
     /// The count of reads without a quorum, taken before the source was listed.
     pub(crate) stale_reads_before: u64,
@@ -65,7 +66,7 @@ impl<'a> Lineage<'a> {
             options,
             known_bucket: None,
             required_identity: None,
-            checks_source: true,
+            checks_source: source.side().is_none_or(|side| !side.folder.is_foreign()),
             stale_reads_before: source.side().map_or(0, |side| side.endpoints.stale_reads()),
             is_accepted: Cell::new(false),
             has_warned: Cell::new(false),

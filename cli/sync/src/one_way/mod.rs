@@ -4,6 +4,7 @@
 
 mod all_buckets;
 mod baseline;
+mod check;
 mod claim;
 mod compare;
 pub mod continuous;
@@ -33,8 +34,9 @@ use cli_transfer::scope::Scope;
 use protocol_base::Fault;
 
 pub use self::all_buckets::AllBuckets;
+pub use self::check::{Checked, Comparison, Discrepancy, check};
 pub use self::claim::claim;
-pub use self::mirror::Mirror;
+pub use self::mirror::{Mirror, copy_content};
 pub use self::pass::Pass;
 pub use self::route::Route;
 use crate::remote::Side;

@@ -5,10 +5,9 @@ use std::time::Duration;
 use cli_base::output;
 use cli_base::target::segment;
 use cli_client::home;
-use cli_client::metadata::read_bucket;
 use cli_client::request::{ApiRequest, millis};
-use protocol_api::{Bucket, BucketUpdate, User};
-use protocol_base::{Fault, Kind};
+use protocol_api::{Bucket, BucketUpdate};
+use protocol_base::Fault;
 use protocol_metadata::metadata::home::preferred_name;
 use reqwest::Method;
 
@@ -39,20 +38,8 @@ impl Side<'_> {
         if !name.starts_with("home") {
             return Ok(false);
         }
-        let request = ApiRequest::get("whoami", "identify the current user");
-        let user: User = request.send(self.endpoints).await?;
-        Ok(name == preferred_name(&user.name)
+        Ok(name == preferred_name(&home::whoami(self.endpoints).await?.name)
             && home::fetch(self.endpoints, true).await?.bucket.as_deref() == Some(name))
-    }
-
-    /// Prepares the destination of a one-way upload that a person started. Fails only if the cluster
-    /// is unavailable, because the sync itself explains a bucket that it cannot use.
-    pub async fn prepare_upload(self) -> Result<(), Fault> {
-        let result = match read_bucket(self.endpoints, &self.folder.location().bucket).await {
-            Err(fault) if fault.kind == Kind::NotFound => self.create_bucket().await,
-            bucket => bucket.map(|bucket| self.note_unsearched_text(&bucket)),
-        };
-        result.or_else(|fault| if fault.kind == Kind::Unavailable { Err(fault) } else { Ok(()) })
     }
 
     /// Prints only on a terminal, so that a scheduled sync stays quiet.

@@ -32,7 +32,7 @@ fn is_block(bytes: &[u8], cid: Cid) -> bool {
 /// Whether the file at `path` has the content of `remote`. If the file or the object is unreadable,
 /// they count as different, so that the transfer either replaces the unreadable copy or reports the
 /// error.
-pub(crate) async fn is_identical(
+pub async fn is_identical(
     endpoints: &Endpoints,
     path: &Path,
     name: &Name,

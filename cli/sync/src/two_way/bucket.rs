@@ -311,6 +311,7 @@ impl RemoteSide for Bucket<'_> {
             is_tree: false,
             is_symlink: false,
             attributes: FileAttributes::default(),
+            inside: None,
         };
         let name = self.side.folder.listed_name(path);
         Box::pin(compare::is_identical(self.side.endpoints, &self.root.join(path), &name, &remote))

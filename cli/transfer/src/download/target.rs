@@ -46,3 +46,7 @@ impl FileTarget {
         resolved.map(Self::Regular).map_err(|error| io_fault("cannot write", path, &error))
     }
 }
+
+pub fn is_stdout(path: &Path) -> bool {
+    matches!(path.to_str(), Some("-" | "/dev/stdout" | "/dev/fd/1" | "/proc/self/fd/1"))
+}

@@ -12,17 +12,17 @@ use bytes::Bytes;
 use cli_base::failure::io_fault;
 use cli_base::output::Progress;
 use cli_base::platform;
-use cli_client::endpoint::{BLOCK_REQUESTS_MAX, Endpoints};
+use cli_client::endpoint::Endpoints;
 use cli_client::origin::Origin;
 use futures::stream::{FuturesUnordered, StreamExt};
-use protocol_base::dag::directory::{Entry, Listing};
-use protocol_base::dag::{BlockPaths, ByteRange, Content, symlink};
+use protocol_base::dag::{ByteRange, Content, symlink};
 use protocol_base::{Cid, Fault, Kind};
 
 use super::fetch::{Fetch, FetchError};
 use super::partial::{parent_of, sync_parent};
 use crate::JOBS_DEFAULT;
 use crate::dag::{dag_fault, links_of};
+use crate::tree::entries;
 use crate::upload::tree::{TREE_DEPTH_MAX, TREE_ENTRIES_MAX};
 
 /// An entry that has yet to be fetched.
@@ -165,7 +165,7 @@ impl TreeDownload<'_> {
         }
         std::fs::create_dir(&task.path)
             .map_err(|error| io_fault("cannot write", &task.path, &error))?;
-        let entries = self.entries(task, root).await?;
+        let entries = entries(self.endpoints, self.origin, &task.ancestors, task.cid, root).await?;
         for (entry, _) in &entries {
             platform::check_download_path(&entry.name).map_err(|reason| {
                 let detail = format!("cannot download {:?} in {}: {reason}", entry.name, task.cid);
@@ -179,46 +179,5 @@ impl TreeDownload<'_> {
             depth: task.depth + 1,
         });
         Ok(tasks.collect())
-    }
-
-    /// Returns a directory's entries, each with the path to its parent block.
-    async fn entries(&self, task: &Task, root: &Bytes) -> Result<Vec<(Entry, Arc<[Cid]>)>, Fault> {
-        let cid = task.cid;
-        let malformed = |error| dag_fault(cid, &error);
-        let mut paths = BlockPaths::new(cid);
-        paths.learn(cid, root).map_err(malformed)?;
-        let mut listing = Listing::new(cid);
-        listing.next_wanted().expect("a listing wants its root");
-        // The full path to one of the directory's blocks, including that block.
-        let to = |block_path: Vec<Cid>| -> Arc<[Cid]> {
-            task.ancestors.iter().copied().chain([cid]).chain(block_path).collect()
-        };
-        let named = |entries: Vec<Entry>, ancestors: &Arc<[Cid]>| {
-            entries.into_iter().map(|entry| (entry, Arc::clone(ancestors))).collect::<Vec<_>>()
-        };
-        let mut entries = named(listing.supply(cid, root).map_err(malformed)?, &to(Vec::new()));
-        let mut requests = FuturesUnordered::new();
-        while !listing.is_finished() {
-            while requests.len() < BLOCK_REQUESTS_MAX
-                && let Some(shard) = listing.next_wanted()
-            {
-                let block_path = to(paths.to(shard).map_err(malformed)?);
-                requests.push(async move {
-                    let ancestors = &block_path[..block_path.len() - 1];
-                    let block =
-                        self.endpoints.block_with_ancestors(self.origin, ancestors, shard).await;
-                    (shard, block_path, block)
-                });
-            }
-            let Some((shard, block_path, block)) = requests.next().await else { break };
-            let block = block?;
-            paths.learn(shard, &block).map_err(malformed)?;
-            entries.extend(named(listing.supply(shard, &block).map_err(malformed)?, &block_path));
-            if entries.len() > TREE_ENTRIES_MAX {
-                let detail = format!("cannot download {cid}: more than {TREE_ENTRIES_MAX} entries");
-                return Err(Fault::new(Kind::Invalid, detail));
-            }
-        }
-        Ok(entries)
     }
 }

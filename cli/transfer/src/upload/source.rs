@@ -14,7 +14,8 @@ use bytes::Bytes;
 use cli_base::chunk_hash;
 use cli_base::failure::io_fault;
 use cli_base::platform::{self, FileFacts, open_regular};
-use protocol_api::FileAttributes;
+use cli_base::target::Name;
+use protocol_api::{FileAttributes, Object};
 use protocol_base::dag::{Block, Chunker, FileBuilder, Root, Splitter};
 use protocol_base::sha256::{self, Digest};
 use protocol_base::{Cid, Codec, Fault, Kind};
@@ -262,6 +263,16 @@ impl Source {
     /// Whether the input is a pipe or standard input that had no bytes, as after a failed command.
     pub fn is_empty_stream(&self) -> bool {
         matches!(&self.input, Input::Stream { head, .. } if head.is_empty())
+    }
+
+    /// A command that fails writes nothing to its pipe, which must not replace the file that it was to renew.
+    pub fn check_replaces(&self, name: &Name, current: &Object) -> Result<(), Fault> {
+        if !self.is_empty_stream() || current.size == 0 {
+            return Ok(());
+        }
+        let detail =
+            format!("cannot replace {name}: the input is empty; add --force to empty the file");
+        Err(Fault::new(Kind::Conflict, detail))
     }
 
     pub fn is_rereadable(&self) -> bool {

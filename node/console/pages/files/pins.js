@@ -36,11 +36,7 @@ export function pinsPage(_params, signal) {
     { title: "Pinned", cell: (pin) => date(pin.modified) },
     { title: "Actions", kind: "controls", cell: controls },
   ];
-  const empty = emptyState(
-    "pin",
-    "No pins",
-    html`<code>shoal upload</code> without <code>--to</code> creates one.`,
-  );
+  const empty = emptyState("pin", "No pins", html`<code>shoal upload --pin</code> creates one.`);
   return () => html`
     ${pageHeader("Pins", "Files and directories that are stored by their CID, without a name.")}
     <div class="card">

@@ -22,7 +22,7 @@ fn saved_token(home: &Home, profile: &str) -> String {
 fn no_new_account_reads_a_new_bucket_or_a_cid_and_no_search_shows_a_home() {
     let home = with_ann();
     home.ok("upload file --to home-ann/diary --profile laptop");
-    home.ok("upload file --to backups/file --profile laptop");
+    home.ok("upload file --to shoal://backups/file --profile laptop");
     let cid = home.json("stat backups/file")["cid"].as_str().unwrap().to_owned();
     for (user, option) in [("scanner", ""), ("wide", " --restricted=false")] {
         home.ok(&format!("user create {user}{option}"));

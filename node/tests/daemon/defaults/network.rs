@@ -110,7 +110,7 @@ fn a_restored_cluster_holds_its_webhooks_until_an_administrator_releases_them() 
         "{}",
         address(&drill.daemon)
     );
-    drill.ok("upload file --to docs/file");
+    drill.ok("upload file --to shoal://docs/file");
     // The sender polls at least every two seconds.
     std::thread::sleep(std::time::Duration::from_secs(3));
     assert!(receiver.accept().is_err());

@@ -29,7 +29,7 @@ fn the_first_publication_chooses_the_audience_and_widening_it_lists_what_is_publ
     for mistake in [
         "publish home-admin/typo",
         "publish --folder typo/album",
-        "upload typo --to docs/ --public",
+        "upload typo --to shoal://docs/ --public",
     ] {
         home.fails(&format!("{mistake} --audience everyone"), "typo");
     }

@@ -23,7 +23,7 @@ fn accounts_keep_what_they_had_and_findings_say_how_to_end_it() {
     };
 
     // The API protects a cluster that is still at level 7, or refuses.
-    home.ok("upload file --to early/file");
+    home.ok("upload file --to shoal://early/file");
     assert_eq!(home.status("/api/v1/objects/early/file", &wide), 404);
     home.fails("key create --s3", "shoal cluster upgrade");
     assert_eq!([home.status("/metrics", ""), home.status("/metrics", &wide)], [401, 200]);

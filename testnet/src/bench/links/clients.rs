@@ -122,7 +122,13 @@ impl Transfer<'_> {
             // Otherwise the writeback would compete with the daemons' syncs.
             output.sync_all()?;
         }
-        self.run_cli(&["upload", &source.to_string_lossy(), "--to", &self.folder()]).await
+        self.run_cli(&[
+            "upload",
+            &source.to_string_lossy(),
+            "--to",
+            &format!("shoal://{}", self.folder()),
+        ])
+        .await
     }
 
     async fn download_with_cli(&self) -> anyhow::Result<f64> {

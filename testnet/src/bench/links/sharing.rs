@@ -174,7 +174,8 @@ impl<'a> Peers<'a> {
     async fn publish_on_shoal(&self, host: usize, file: &str) -> anyhow::Result<String> {
         let form = if self.dir().join(file).is_dir() { " --tree" } else { "" };
         let name = format!("source{host}/{file}");
-        let output = self.run(host, &format!("upload {file} --to {name} --public{form}")).await?;
+        let output =
+            self.run(host, &format!("upload {file} --to shoal://{name} --public{form}")).await?;
         let cid = output.split_whitespace().find(|word| word.starts_with("baf"));
         let cid = cid.context("the upload printed no CID")?;
         for reader in self.sources..self.network.hosts.len() {

@@ -56,8 +56,8 @@ pub(in crate::chaos) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let reader = User { dir: dir.clone(), url: cluster.url("b0")? };
     fs::write(dir.join("manual.pdf"), pdf(&PUBLIC_PAGES))?;
     fs::write(dir.join("letter.pdf"), pdf(&[PRIVATE_PAGE]))?;
-    owner.run(&["upload", "manual.pdf", "--to", "papers/manual.pdf"]).await?;
-    owner.run(&["upload", "letter.pdf", "--to", "papers/letter.pdf"]).await?;
+    owner.run(&["upload", "manual.pdf", "--to", "shoal://papers/manual.pdf"]).await?;
+    owner.run(&["upload", "letter.pdf", "--to", "shoal://papers/letter.pdf"]).await?;
     owner.run(&["bucket", "set", "papers", "--index-contents", "true"]).await?;
     owner.run(&["publish", "papers/manual.pdf"]).await?;
     owner.wait_for_hits(&["lighthouse"], 2).await.context("the owner's cluster")?;
@@ -82,7 +82,7 @@ pub(in crate::chaos) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     fs::write(dir.join("note.txt"), "Fog is expected")?;
     for round in 1..=2 {
         let name = format!("notes/bulletin-{round}.txt");
-        reader.run(&["upload", "note.txt", "--to", &name]).await?;
+        reader.run(&["upload", "note.txt", "--to", &format!("shoal://{name}")]).await?;
         reader.run(&["publish", &name]).await?;
         owner.wait_for_hits(&["bulletin", "--contents"], round).await?;
     }

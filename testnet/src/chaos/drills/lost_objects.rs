@@ -62,9 +62,9 @@ pub(in crate::chaos) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         shoal(&site, line, 0).await?;
     }
     let writes = [
-        "upload draft --to @/kept",
-        "upload final --to @/kept",
-        "upload deleted gone --to @/",
+        "upload draft --to shoal://@/kept",
+        "upload final --to shoal://@/kept",
+        "upload deleted gone --to shoal://@/",
         "rm @/deleted",
         "bucket wait @",
     ];
@@ -73,7 +73,7 @@ pub(in crate::chaos) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
 
     site.replace_majority().await?;
     shoal(&site, "fsck", 7).await?;
-    shoal(&site, "upload final --to spare/final", 0).await?;
+    shoal(&site, "upload final --to shoal://spare/final", 0).await?;
     let report = shoal(&site, "fsck --delete-lost", 0).await?;
     ensure!(report.contains("Removed 7 of the 7 lost"), "{report}");
     for line in ["rm spare/final", "gc --resume"] {

@@ -53,7 +53,7 @@ async fn drill(ctx: &Ctx, restore: &str) -> anyhow::Result<()> {
 
     // A change that the survivor missed must outlast a mirror that nobody stopped.
     fs::write(home.files().join("tree/late"), "late")?;
-    run(&home, "upload tree/late --to files/late --profile offsite").await?.expect(0)?;
+    run(&home, "upload tree/late --to shoal://files/late --profile offsite").await?.expect(0)?;
     run(&home, MIRROR).await?.expect(4)?.expect_one_line(&["recovered"])?;
 
     // No read or fsck has told the cluster what it lost.

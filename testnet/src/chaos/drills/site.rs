@@ -65,7 +65,10 @@ impl Client {
         let file = format!("up-{}", content.seed);
         let name = format!("{}/{}", self.bucket, content.seed);
         fs::write(self.dir.join(&file), content.slice(0, content.size))?;
-        self.run(peers, &["upload", &file, "--to", &name]).await?.expect(0).context(name)?;
+        self.run(peers, &["upload", &file, "--to", &format!("shoal://{name}")])
+            .await?
+            .expect(0)
+            .context(name)?;
         Ok(())
     }
 

@@ -46,7 +46,7 @@ impl Tree {
             fs::write(folder.join(&key), content.slice(0, size))?;
             files.insert(key, content);
         }
-        let upload = ["upload", "tree", "--to", &format!("{BUCKET}/tree")];
+        let upload = ["upload", "tree", "--to", &format!("shoal://{BUCKET}/tree")];
         shoal(&folder, &[&cluster.url("a0")?], &upload).await?.expect(0)?;
         Ok(Self(files))
     }

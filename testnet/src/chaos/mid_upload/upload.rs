@@ -143,8 +143,8 @@ impl Upload {
             fs::write(self.dir.join(&file), content.slice(0, content.size))?;
             files.push(file);
         }
-        let prefix = format!("{BUCKET}/");
-        let mut arguments = vec!["--token", &self.token, "upload", "--to", &prefix];
+        let prefix = format!("shoal://{BUCKET}/");
+        let mut arguments = vec!["--token", &self.token, "upload", "--force", "--to", &prefix];
         arguments.extend(files.iter().map(String::as_str));
         shoal(&self.dir, &[url], &arguments).await?.expect(0).map(drop)
     }

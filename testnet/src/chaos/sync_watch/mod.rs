@@ -118,7 +118,7 @@ async fn restore(ctx: &Ctx, chain: Chain, tree: &Tree) -> anyhow::Result<()> {
     // A watch that someone forgot to stop must not empty the copy, before or during the restore.
     let mirror = client.watch("mirror", MIRROR)?;
     mirror.wait_for("the watch keeps trying", TIMEOUT).await?;
-    client.run("upload in/d0/kept --to files/d0/kept --profile first").await?;
+    client.run("upload in/d0/kept --to shoal://files/d0/kept --profile first").await?;
     mirror.wait_for("nothing was deleted", TIMEOUT).await?;
     client.run("sync shoal://files shoal://files --from-profile second --to-profile first").await?;
     mirror.terminate().await?;

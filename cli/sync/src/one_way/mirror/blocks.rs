@@ -3,13 +3,15 @@
 use std::cell::Cell;
 use std::collections::BTreeSet;
 
+use cli_base::output::Progress;
+use cli_base::target::Name;
 use cli_client::endpoint::{BLOCK_REQUESTS_MAX, Endpoints};
-use cli_client::request::ApiRequest;
-use cli_transfer::upload::lease::Lease;
+use cli_client::request::{ApiRequest, Preconditions};
+use cli_transfer::upload::lease::{Lease, commit_timeout};
 use cli_transfer::upload::store::Uploader;
 use cli_transfer::walk::{Dag, Link, Walk};
 use futures::stream::{self, StreamExt, TryStreamExt};
-use protocol_api::{BlockLookup, HeldBlocks};
+use protocol_api::{BlockLookup, HeldBlocks, Object, ObjectOp, ObjectRequest};
 use protocol_base::dag::Block;
 use protocol_base::{Cid, Codec, Fault};
 use reqwest::Method;
@@ -84,6 +86,40 @@ impl BlockCopy<'_> {
         }
         link.children(&block.bytes)
     }
+}
+
+/// Stores content that has no object in this cluster under a name, with the size and labels of `described`.
+pub async fn copy_content(
+    source: Dag<'_>,
+    described: &Object,
+    name: &Name,
+    conditions: &Preconditions,
+) -> Result<Object, Fault> {
+    let (endpoints, operation) = (source.endpoints, &format!("copy {} to {name}", source.root));
+    let lease = &Lease::begin(endpoints, operation, None).await?.for_object(Some(name));
+    let uploader =
+        Uploader { endpoints, storage: Default::default(), progress: &Progress::hidden() };
+    let (slots, counted) = (&Semaphore::new(BLOCK_REQUESTS_MAX), &Cell::new(0));
+    let commit = async {
+        let copied = BlockCopy { source, uploader, lease, slots, counted, operation }
+            .run(BTreeSet::new(), true)
+            .await?;
+        let op = ObjectOp::Name {
+            cid: source.root.to_string(),
+            upload: lease.id.clone(),
+            size: described.size,
+            tags: described.tags.clone(),
+            content_type: Some(described.content_type.clone()).filter(|it| !it.is_empty()),
+            public: false,
+        };
+        let metadata = Some(described.metadata.clone()).filter(|it| !it.is_empty());
+        let request = ApiRequest::write(Method::POST, name.path("objects"), operation)
+            .json(&ObjectRequest { op, metadata });
+        request.conditions(conditions).timeout(commit_timeout(copied.count)).send(endpoints).await
+    };
+    let committed = Box::pin(commit).await;
+    lease.end(endpoints).await;
+    committed
 }
 
 /// Returns those of up to `HAS_CIDS_MAX` blocks that the user need not send.

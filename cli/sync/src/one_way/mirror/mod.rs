@@ -19,6 +19,7 @@ use futures::stream::{self, StreamExt};
 use protocol_api::Cluster;
 use protocol_base::{Fault, Kind};
 
+pub use self::blocks::copy_content;
 use self::object::Copier;
 pub(crate) use self::side::is_file;
 use self::side::{Entries, Entry};
@@ -94,7 +95,10 @@ impl Mirror<'_> {
         match self.list(self.source).await? {
             Some(source) => Ok(source),
             // A watcher must survive the deletion of the last object.
-            None if folder.is_bucket() || (self.options.pass.is_some() && lineage.has_record()) => {
+            None if folder.is_bucket()
+                || folder.is_tree()
+                || (self.options.pass.is_some() && lineage.has_record()) =>
+            {
                 Ok(Entries::new())
             }
             // A mistyped prefix must not empty the destination.

@@ -381,7 +381,10 @@ impl NewVersion<'_> {
 }
 
 fn origin(object: &StoredObject) -> Origin<'_> {
-    Origin::Object(&object.name, Some(&object.version))
+    object
+        .inside
+        .as_deref()
+        .map_or(Origin::Object(&object.name, Some(&object.version)), Origin::Inside)
 }
 
 /// Whether a PUT of the object's bytes gives the same CID and can carry its labels.

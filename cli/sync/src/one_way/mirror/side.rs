@@ -1,10 +1,13 @@
 //! Reads the objects on one side of a sync between remote folders.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use cli_base::target::Name;
+use cli_client::catalog;
 use cli_client::listing::list_request;
 use cli_client::metadata::cid_of;
+use cli_client::origin::Inside;
 use cli_client::request::ApiRequest;
 use cli_plan::one_way::{Condition, Difference, Listed};
 use cli_transfer::filter::Filter;
@@ -24,6 +27,8 @@ pub(super) struct StoredObject {
     pub(super) owner: String,
     pub(super) labels: ObjectLabels,
     pub(super) public: bool,
+    /// Set for an entry of a tree.
+    pub(super) inside: Option<Arc<Inside>>,
     /// Whether its blocks hold ciphertext (SSE-C).
     pub(super) customer_key: bool,
 }
@@ -65,6 +70,7 @@ impl StoredObject {
                 metadata: object.metadata,
             },
             public: object.public,
+            inside: None,
             customer_key: object.status.customer_key,
         })
     }
@@ -115,7 +121,17 @@ impl Side<'_> {
             return Ok(None);
         }
         let name = self.folder.name(key)?;
-        let found = ApiRequest::object_metadata(&name, None).send(self.endpoints).await;
+        if let Some(entry) = self.folder.tree_entry(key) {
+            let inside = Some(Arc::clone(&entry.inside));
+            return Ok(Some(StoredObject {
+                inside,
+                ..StoredObject::of(name, entry.object.clone())?
+            }));
+        }
+        let found = match self.folder.is_foreign() {
+            true => catalog::read_object(self.endpoints, &name).await,
+            false => ApiRequest::object_metadata(&name, None).send(self.endpoints).await,
+        };
         match found {
             Ok(info) => StoredObject::of(name, info).map(Some),
             Err(fault) if fault.kind == Kind::NotFound => Ok(None),

@@ -104,7 +104,7 @@ async fn list(sync: SyncContext<'_>) -> Result<RemoteFiles, Fault> {
     let SyncContext { folder, options: SyncOptions { report, .. }, .. } = sync;
     let mut remote = match sync.list_remote().await? {
         Some(remote) => remote,
-        None if folder.is_bucket() => RemoteFiles::new(),
+        None if folder.is_bucket() || folder.is_tree() => RemoteFiles::new(),
         // A watch waits for the first object, and outlasts the deletion of the last.
         None if sync.options.pass.is_some() => {
             report.warn(&format!("no object has the prefix {folder} (the watch keeps waiting)"));
