@@ -1,10 +1,12 @@
 //! `shoal`, the command-line client. It calls a peer's HTTP API and verifies the content it receives.
 //!
 //! This crate is the command layer. `args` defines the command line, `paths` resolves remote paths,
-//! `commands` runs each command on the crates below, and `render` has the layouts that several commands share.
+//! and `commands` runs each command on the crates below. `render` has the layouts that several commands
+//! share, and `common` their shared requests and questions.
 
 mod args;
 mod commands;
+mod common;
 mod paths;
 mod render;
 
@@ -36,7 +38,7 @@ const HASHED_BYTES_VARIABLE: &str = "SHOAL_TEST_HASHED_BYTES";
 
 fn main() -> ExitCode {
     let argv: Vec<_> = std::env::args_os().collect();
-    let is_completion = std::env::var_os(commands::completions::VARIABLE).is_some();
+    let is_completion = std::env::var_os(commands::setup::completions::VARIABLE).is_some();
     output::set_json_errors(
         argv.iter().take_while(|word| *word != "--").any(|word| word == "--json"),
     );
@@ -70,7 +72,7 @@ fn main() -> ExitCode {
     };
     let command = async {
         match &parsed {
-            _ if is_completion => Box::pin(commands::completions::paths()).await,
+            _ if is_completion => Box::pin(commands::setup::completions::paths()).await,
             Ok(cli) => commands::run(cli).await,
             Err(usage) => Err(usage.clone().into()),
         }

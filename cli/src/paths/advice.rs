@@ -7,7 +7,7 @@ use protocol_base::{Fault, Kind};
 
 use super::presence::{self, Presence};
 use super::{Resolver, Use};
-use crate::commands::suggest;
+use crate::common::suggest;
 
 impl Resolver<'_> {
     /// Improves "not found" for a command that has resolved one path that had to be a current file.

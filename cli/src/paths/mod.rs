@@ -29,7 +29,7 @@ pub(crate) use self::find::{Found, Prefer};
 use self::presence::Presence;
 pub(crate) use self::rules::Use;
 use self::rules::{Doubt, Facts, Start};
-use crate::commands::{suggest, trash};
+use crate::common::{suggest, trash};
 
 /// How long a path that names its bucket waits for that bucket's details. A watch must start during an outage.
 const OPTIONAL_TIMEOUT: Duration = Duration::from_secs(5);

@@ -10,7 +10,7 @@ use cli_client::request::ApiRequest;
 use protocol_api::{Listing, TrashList};
 use protocol_base::{Fault, Kind};
 
-use crate::commands::trash;
+use crate::common::trash;
 
 /// What a path names. Live files and folders come before deleted ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

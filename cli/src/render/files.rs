@@ -7,7 +7,7 @@ use protocol_api::{Listing, Object};
 
 use super::listing::{LongTable, Totals};
 use super::visibility;
-use crate::commands::suggest;
+use crate::common::suggest;
 
 /// A row of a listing: its key, and its object unless it is only a common prefix.
 type Entry<'a> = (&'a str, Option<&'a Object>);

@@ -144,3 +144,8 @@ mod tests {
         assert!(object["cid"].is_string() && object["size"] == 0 && object["tags"].is_object());
     }
 }
+
+/// Confirms a change to a user.
+pub(crate) fn done(user: &str, text: &str, is_json: bool) -> Result<(), Failure> {
+    if is_json { json(&serde_json::json!({ "user": user })) } else { line(&plain(text)) }
+}

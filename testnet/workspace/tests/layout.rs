@@ -111,6 +111,19 @@ fn api_imports_point_down() {
 }
 
 #[test]
+fn no_command_uses_another() {
+    for (file, code) in sources("cli").into_iter().filter(|(file, _)| file != "commands/mod.rs") {
+        assert!(!root_imports(&file, &code).contains(&"commands"), "{file} must not use a command");
+        // A command is `commands/GROUP/NAME`, with the modules below it.
+        let depth = file.trim_end_matches("/mod.rs").split('/').count();
+        if file.starts_with("commands/") && !(depth == 2 && file.ends_with("/mod.rs")) {
+            assert!(depth > 2, "{file} must be in the folder of its group");
+            assert!(!code.contains(&"super::".repeat(depth - 2)), "{file} must not use a command");
+        }
+    }
+}
+
+#[test]
 fn only_the_crate_roots_are_outside_a_subsystem() {
     for (file, _) in PEER_CRATES.into_iter().chain(["node"]).flat_map(sources) {
         let is_root = ["lib.rs", "main.rs"].contains(&file.as_str());

@@ -1,0 +1,4 @@
+//! Holds a cluster lock.
+
+pub(crate) mod exclusive;
+pub(crate) mod lease;
