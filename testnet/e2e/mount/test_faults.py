@@ -75,6 +75,7 @@ def test_notices(fixture):
     program.chmod(0o755)
     computer.variables["PATH"] = f"{computer.home}:{os.environ['PATH']}"
     laptop = Mount(computer)
+    fixture.cluster.shoal("bucket", "set", fixture.bucket, "--keep-versions", "1")
     fixture.put("log", b"first run")
 
     def crash(code):
@@ -82,11 +83,11 @@ def test_notices(fixture):
         run("sh", "-c", 'exec "$0" -c "$1" > log', sys.executable, script, cwd=laptop.path, status=None)
 
     crash("os.write(1, b'second run')")
-    wait_until("the notice", lambda: "version is log (conflict" in notices.read_text())
+    wait_until("the notice", lambda: "kept as log (conflict" in notices.read_text())
     crash("pass")
-    laptop.process.wait_until("warn", lambda: "earlier content" in laptop.process.log.read_text())
+    wait_until("the commit", lambda: fixture.get("log") == b"")
     laptop.restart()
-    assert "log was not written, so it keeps" in notices.read_text() and fixture.get("log") == b"first run"
+    assert notices.read_text().count("kept as log (conflict") == 2
     write_refused(fixture, laptop.path / "large", bytes(1000))
     laptop.kill()
     laptop.start()

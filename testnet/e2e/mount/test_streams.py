@@ -13,7 +13,7 @@ from mount.mounts import contents, failing_with, fill_quota, mount, small_disk
 
 
 def test_cancelled_copy(fixture):
-    """While nothing can be sent, `cp` stays a window ahead and can be killed. Its part never replaces a file."""
+    """While nothing can be sent, `cp` stays a window ahead and can be killed. The old content becomes a version."""
     laptop, source = mount(fixture, "laptop", relayed=True), fixture.scope.directory / "source"
     content = random_bytes("source", 32 * MIB)
     source.write_bytes(content)
@@ -28,25 +28,40 @@ def test_cancelled_copy(fixture):
 
     with fixture.relay.stalling_after(MIB):
         cancel_copy("old", signal.SIGTERM)
-    wait_until("the conflict copy", lambda: len(fixture.objects()) == 2)
-    part = max(contents(fixture), key=len)
-    assert fixture.get("old") == b"old" and content.startswith(part) and len(part) < 13 * MIB
+    wait_until("the part", lambda: len(fixture.history("old")) == 2)
+    part = fixture.get("old")
+    assert content.startswith(part) and 10 * MIB <= len(part) < 13 * MIB
     with fixture.relay.stalling_after(MIB):
         cancel_copy("new", signal.SIGKILL)
         run("rm", laptop.path / "new")
     run("cp", source, laptop.path / "old")
     laptop.process.stop()
-    assert fixture.get("old") == content and len(fixture.objects()) == 2
+    assert fixture.get("old") == content and set(fixture.objects()) == {"old"}
 
 
-def test_killed_bystander(fixture):
-    """A killed program cuts off only its own rewrite, also if its shell then closes the file."""
+def test_crashed_program(fixture):
+    """A file has what its killed program wrote. The old bytes are a version, or else a conflict copy."""
     folder = mount(fixture, "laptop").path
-    fixture.put("file", b"old")
-    run("sh", "-c", "{ printf whole; sh -c 'kill $$'; true; } > file", cwd=folder)
-    assert contents(fixture) == [b"whole"]
-    run("sh", "-c", "{ sh -c 'printf part; kill $$'; true; } > file", cwd=folder)
-    assert fixture.get("file") == b"whole" and contents(fixture) == [b"part", b"whole"]
+    fixture.put("log", b"all passed")
+    runs = [
+        ("exec sh -c 'printf crashed; kill -SEGV $$' > log", b"crashed"),
+        ("{ sh -c 'printf part; kill $$'; true; } > log", b"part"),
+        ("{ printf whole; sh -c 'kill $$'; true; } > log", b"whole"),
+        ("exec sh -c 'kill -KILL $$' > log", b""),
+    ]
+    for script, written in runs:
+        earlier = fixture.history("log")
+        run("sh", "-c", f"ulimit -c 0; {script}", cwd=folder, status=None)
+        assert (folder / "log").read_bytes() == written
+        wait_until("the commit", lambda written=written: contents(fixture) == [written])
+        assert fixture.history("log") > earlier, script
+
+    fixture.cluster.shoal("bucket", "set", fixture.bucket, "--keep-versions", "1")
+    fixture.put("log", b"all passed")
+    run("sh", "-c", "{ printf again; sh -c 'kill $$'; true; } > log", cwd=folder)
+    assert contents(fixture) == [b"again"], "a program that only inherited the file has cut nothing off"
+    run("sh", "-c", "{ sh -c 'printf part; kill $$'; true; } > log", cwd=folder)
+    assert fixture.get("log") == b"part" and contents(fixture) == [b"again", b"part"]
 
 
 def test_rename_while_written(fixture):
@@ -62,9 +77,10 @@ def test_rename_while_written(fixture):
     writer = fixture.scope.start("writer", sys.executable, "-c", script, folder / "whole")
     wait_until("the rewrite", lambda: (folder / "whole").stat().st_size == 4)
     (folder / "whole").rename(folder / "renamed")
+    assert contents(fixture) == [content]
     writer.kill()
-    wait_until("the conflict copy", lambda: len(fixture.objects()) == 2)
-    assert fixture.get("renamed") == content and b"part" in contents(fixture)
+    wait_until("the commit", lambda: contents(fixture) == [b"part"])
+    assert set(fixture.objects()) == {"renamed"}
 
 
 def test_refused_writes(fixture):

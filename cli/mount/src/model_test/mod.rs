@@ -1,5 +1,5 @@
 //! Runs two mounts against one cluster, with outages, quotas, full disks, expired uploads, new shares, and kills of programs
-//! and mounts. A partial rewrite must never replace a file.
+//! and mounts. A partial rewrite may replace a file only if its program was killed, and the old content must then survive.
 //!
 //! The programs check what they read. At the end, every line that a program has closed must be in a current file, both
 //! mounts must list what the cluster has, and their journals must be empty. `SHOAL_FULL=1` runs more seeds.
@@ -174,7 +174,17 @@ fn two_mounts_lose_nothing_that_was_closed() {
     let events = BTreeSet::from_iter((0..seeds).chain([1657]).flat_map(run));
     assert_eq!(
         events,
-        ["conflict", "dropped", "expired", "followed", "held", "killed", "notified", "refused"]
-            .into()
+        [
+            "abandoned",
+            "conflict",
+            "dropped",
+            "expired",
+            "followed",
+            "held",
+            "killed",
+            "notified",
+            "refused"
+        ]
+        .into()
     );
 }

@@ -192,6 +192,8 @@ impl User<'_> {
         };
         let Some(copied) = copied else {
             self.world().note("killed");
+            let written = &content[..index(self.volume.status(ino)?.size).min(content.len())];
+            self.world().abandoned.borrow_mut().insert(Cid::of(Codec::Raw, written));
             self.volume.abandon(ino, program)?;
             return self.volume.release(ino, true).await;
         };

@@ -35,6 +35,10 @@ pub(super) struct World {
     pub(super) quota: Cell<Option<u64>>,
     /// Whether the edit of a file that has left its name would gain readers.
     pub(super) has_new_share: Cell<bool>,
+    /// Whether the bucket keeps the versions that a write replaces.
+    keeps_versions: bool,
+    /// The content that killed programs have left in [`IMAGE`].
+    pub(super) abandoned: RefCell<BTreeSet<Cid>>,
     /// The rare situations that have occurred.
     pub(super) events: RefCell<BTreeSet<&'static str>>,
 }
@@ -56,6 +60,8 @@ impl World {
             successors: RefCell::default(),
             quota: Cell::default(),
             has_new_share: Cell::default(),
+            keeps_versions: seed.is_multiple_of(2),
+            abandoned: RefCell::default(),
             events: RefCell::default(),
         }
     }
@@ -152,8 +158,14 @@ impl World {
                     .iter()
                     .all(|byte| u64::from(*byte) == entry.size)
         };
-        if path == IMAGE && replaced.is_some_and(is_whole) {
-            assert!(is_whole(entry), "a partial rewrite has replaced the file: {entry:?}");
+        if let Some(old) =
+            replaced.filter(|old| path == IMAGE && is_whole(*old) && !is_whole(entry))
+        {
+            let is_abandoned = self.abandoned.borrow().contains(&entry.cid);
+            assert!(is_abandoned, "a partial rewrite has replaced the file: {entry:?}");
+            let is_copied = self.objects.borrow().values().any(|it| it.cid == old.cid);
+            assert!(self.keeps_versions || is_copied, "a killed program has destroyed {old:?}");
+            self.note("abandoned");
         }
         entry
     }
@@ -334,7 +346,7 @@ impl Cluster for Link {
     }
 
     async fn keeps_deleted(&self, _: &str) -> bool {
-        self.travel().await.is_ok()
+        self.travel().await.is_ok() && self.world.keeps_versions
     }
 
     async fn cid_of(&self, unsent: &Unsent, read: &impl ReadDraft) -> Result<Cid> {

@@ -28,6 +28,9 @@ pub(crate) struct Draft {
     pub(crate) is_saved: bool,
     /// Whether it must not replace its file, because a part of its content is missing.
     pub(crate) is_partial: bool,
+    /// Whether a signal has killed the program that was rewriting the file, so that the base must stay recoverable.
+    #[serde(default)]
+    pub(crate) is_abandoned: bool,
     /// Whether another program has deleted a file of its name, whose links it must not inherit.
     pub(crate) reuses_name: bool,
     /// The bytes written since the last checkpoint.
@@ -81,6 +84,7 @@ impl Draft {
             written: BTreeMap::new(),
             is_saved: false,
             is_partial: false,
+            is_abandoned: false,
             reuses_name: false,
             recent_bytes: 0,
             stream: Stream::default(),
@@ -137,6 +141,7 @@ impl Draft {
         self.stream.truncate(size.min(self.size));
         self.written.split_off(&size);
         self.is_partial &= size > 0;
+        self.is_abandoned &= size > 0;
         if let Some(end) = self.written.values_mut().next_back() {
             *end = size.min(*end);
         }

@@ -237,6 +237,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
                 moved_to = Some(unsent.path);
                 continue;
             }
+            Box::pin(self.keep_abandoned_base(ino, &unsent)).await?;
             let committed = match self.send(&unsent, checked.as_ref() == Some(&target)).await {
                 Err(Error::Gone) => Some(Box::pin(self.salvage(&unsent)).await?),
                 committed => committed?,

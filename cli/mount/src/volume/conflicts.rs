@@ -7,7 +7,7 @@ use rustix::io::Errno;
 use super::sides::{Cluster, Computer};
 use super::{ATTEMPTS_MAX, Volume};
 use crate::error::Result;
-use crate::state::{Entry, Program};
+use crate::state::{Entry, Ino, Program, Unsent};
 
 impl<C: Cluster, L: Computer> Volume<C, L> {
     /// Yields the free names for a conflict copy of `path`.
@@ -69,6 +69,24 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
             }
             kept => kept,
         }
+    }
+
+    /// Copies the content that a killed program's part is about to replace, unless the bucket keeps it as a version.
+    pub(super) async fn keep_abandoned_base(&self, ino: Ino, unsent: &Unsent) -> Result<()> {
+        let Unsent { path, base, draft, .. } = unsent;
+        let is_replaced = |current: &Entry| {
+            draft.is_abandoned && !draft.is_partial && base.is_some_and(|it| it.cid == current.cid)
+        };
+        let Some(old) = self.entry(path).filter(is_replaced) else { return Ok(()) };
+        if !self.cluster.keeps_deleted(path).await {
+            let store = async |copy: &str| self.cluster.copy(path, &old, copy).await;
+            let (copy, _) = self.make_copy(path, store).await?;
+            self.computer.notify(format!(
+                "a program was killed while it overwrote {path}, so the earlier content is kept as {copy}"
+            ));
+        }
+        self.draft(ino).into_iter().for_each(|mut draft| draft.is_abandoned = false);
+        Ok(())
     }
 
     async fn keep(&self, path: &str, unseen: Entry, program: Program) -> Result<()> {

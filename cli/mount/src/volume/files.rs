@@ -134,9 +134,10 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
     pub(crate) fn abandon(&self, ino: Ino, program: Program) -> Result<()> {
         let mut node = self.node(ino)?;
         // A program that did not write last has only inherited the descriptor. Pages of a memory map have the author 0.
-        if node.size() == 0 || node.author.is_none_or(|author| [program, 0].contains(&author)) {
-            node.cut_off();
-        }
+        let is_author =
+            node.size() == 0 || node.author.is_none_or(|author| [program, 0].contains(&author));
+        let is_abandoned = is_author && node.is_rewriting;
+        node.draft.iter_mut().for_each(|draft| draft.is_abandoned |= is_abandoned);
         Ok(())
     }
 
