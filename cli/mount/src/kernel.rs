@@ -559,7 +559,11 @@ impl Filesystem for Kernel {
                         mount.invalidate(ino.0).await;
                     }
                 }
-                Err(error) => reply.fail(mount.report(&error)),
+                Err(error) => {
+                    reply.fail(mount.report(&error));
+                    // A descriptor that is already open must not read the refused bytes either.
+                    mount.invalidate(ino.0).await;
+                }
             }
         });
     }

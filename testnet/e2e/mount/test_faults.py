@@ -5,6 +5,7 @@ import os
 import shutil
 import signal
 import sys
+from functools import partial
 from pathlib import Path
 
 from harness.files import MIB, random_bytes
@@ -125,6 +126,7 @@ def test_full_disk(fixture):
         (laptop.path / "large").write_bytes(large)
     assert fixture.get("large") == large[::-1]
     (disk / "filler").unlink()
+    assert (laptop.path / "large").read_bytes() == large[::-1]
     descriptor = os.open(laptop.path / "new", os.O_WRONLY | os.O_CREAT)
     assert os.write(descriptor, large) == len(large)
     os.fsync(descriptor)
@@ -138,6 +140,29 @@ def test_full_disk(fixture):
     run("fusermount3", "-uz", laptop.path)
     laptop.start()
     assert (laptop.path / "new").read_bytes() == large
+
+
+def test_refused_bytes_are_not_read(fixture):
+    """After an overwrite has failed on a full disk, the kernel's cache serves none of it."""
+    disk = small_disk(fixture, 2)
+    laptop = mount(fixture, "laptop", "--cache-dir", str(disk))
+    stored, refused = random_bytes("stored", 64 << 10), random_bytes("refused", 64 << 10)
+    source, copy = fixture.scope.directory / "source", fixture.scope.directory / "copy"
+    source.write_bytes(refused)
+    for name in ("rewritten", "edited", "open"):
+        fixture.put(name, stored)
+    for name, flags in [("rewritten", []), ("edited", ["conv=notrunc"])]:
+        run("cp", laptop.path / name, copy)
+        run("cp", "/dev/zero", disk / "filler", status=1)
+        assert "No space" in run("dd", f"if={source}", f"of={laptop.path / name}", "bs=64k", *flags, status=1).stderr
+        (disk / "filler").unlink()
+        eventually(partial(run, "cp", laptop.path / name, copy))
+        assert copy.read_bytes() == stored == fixture.get(name), name
+    with (laptop.path / "open").open("r+b", buffering=0) as file:
+        run("cp", "/dev/zero", disk / "filler", status=1)
+        with failing_with(errno.ENOSPC):
+            file.write(refused)
+        wait_until("the stored bytes", lambda: os.pread(file.fileno(), len(stored), 0) == stored)
 
 
 def test_interrupted_move(fixture):

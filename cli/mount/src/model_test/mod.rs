@@ -58,8 +58,8 @@ fn work<'a>(volume: &Rc<ModelVolume>, lines: &'a RefCell<Vec<String>>) -> LocalB
     Box::pin(async move {
         let world = &volume.cluster.world;
         while volume.refresh().await.is_err() {}
-        let user =
-            User { volume: &volume, lines, program: Cell::new(0), looked_up: RefCell::default() };
+        let (program, looked_up, refused_pages) = Default::default();
+        let user = User { volume: &volume, lines, program, looked_up, refused_pages };
         let programs = async {
             while world.has_faults.get() {
                 user.run_program().await;

@@ -1,6 +1,7 @@
 //! The programs that use a mount, and what each may rely on.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 
 use protocol_base::{Cid, Codec};
 use rustix::io::Errno;
@@ -23,6 +24,8 @@ pub(super) struct User<'a> {
     pub(super) lines: &'a RefCell<Vec<String>>,
     pub(super) program: Cell<Program>,
     pub(super) looked_up: RefCell<Vec<Ino>>,
+    /// The files for which the kernel's cache has the bytes of a refused write.
+    pub(super) refused_pages: RefCell<BTreeSet<Ino>>,
 }
 
 impl User<'_> {
@@ -83,14 +86,17 @@ impl User<'_> {
         let program = self.program.get();
         let attempt = async || match self.volume.lookup(folder, name).await {
             Err(error) if error.errno() == Errno::NOENT => {
-                Ok(self.hold(self.volume.create(folder, name, 0o644, program).await?.ino))
+                let ino = self.volume.create(folder, name, 0o644, program).await?.ino;
+                self.refused_pages.borrow_mut().remove(&ino);
+                Ok(self.hold(ino))
             }
             found => {
                 let ino = self.hold(found?.ino);
-                self.volume
-                    .open(ino, Opener { thread: program, program, reads: true, writes: true })
-                    .await
-                    .map(|_| ino)
+                let opener = Opener { thread: program, program, reads: true, writes: true };
+                let keeps_cache = self.volume.open(ino, opener).await?;
+                let is_stale = self.refused_pages.borrow_mut().remove(&ino);
+                assert!(!(keeps_cache && is_stale), "a program would read refused bytes");
+                Result::Ok(ino)
             }
         };
         match attempt().await {
@@ -160,6 +166,7 @@ impl User<'_> {
             if written.as_ref().is_err_and(|error| error.errno() == Errno::DQUOT) {
                 self.world().note("refused");
             }
+            self.refused_pages.borrow_mut().extend(written.is_err().then_some(ino));
             written?;
             self.world().pause().await;
         }

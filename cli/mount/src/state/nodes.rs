@@ -30,6 +30,8 @@ pub(crate) struct Node {
     pub(crate) writers: u32,
     /// The content that the kernel's page cache holds, apart from the draft.
     pub(crate) cached: Option<Cid>,
+    /// Whether that cache may have the bytes of a failed write, because the kernel fills it before it asks.
+    pub(crate) has_refused_pages: bool,
     /// The program that opened it for writing last.
     pub(crate) writer: Program,
     /// The program that wrote to it last, while it is open for writing.

@@ -155,7 +155,8 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
 
     pub(super) fn discard_draft(&self, ino: Ino) -> Result<()> {
         let mut node = self.node(ino)?;
-        node.allowed_size = 0;
+        // The kernel's pages have the draft's bytes.
+        (node.allowed_size, node.cached) = (0, None);
         if let Some(draft) = node.draft.take() {
             self.dispose(ino, draft);
         }
@@ -258,6 +259,8 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         committed: Committed,
         is_interim: bool,
     ) -> Result<()> {
+        // The kernel has seen every write, but may still hold pages of a version from before the last `open`.
+        let is_cached = self.node(ino).map(|node| node.cached == node.cid())?;
         self.discard_draft(ino)?;
         let name = &self.last_path_of(ino)?;
         let (entry, replaced) = match committed {
@@ -304,8 +307,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         let now = self.computer.now();
         let interim = {
             let mut node = self.node(ino)?;
-            // The kernel has seen every write, but may still hold pages of a version from before the last `open`.
-            node.cached = Some(entry.cid).filter(|_| node.cached == node.cid());
+            node.cached = is_cached.then_some(entry.cid);
             node.entry = Some(entry);
             let next = (is_interim && entry.size > 0).then_some((entry.version, now));
             std::mem::replace(&mut node.interim, next)

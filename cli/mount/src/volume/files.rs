@@ -80,7 +80,8 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         if reads && !is_unread {
             self.seen.borrow_mut().note_read(program, &node.path, cid, now);
         }
-        Ok(std::mem::replace(&mut node.cached, shown) == shown && !is_unread)
+        let has_refused_pages = std::mem::take(&mut node.has_refused_pages);
+        Ok(std::mem::replace(&mut node.cached, shown) == shown && !is_unread && !has_refused_pages)
     }
 
     /// Creates and opens a file. If another computer has just done the same, the commit finds the conflict.

@@ -52,6 +52,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
             // A new file that got none of its content is not created.
             node.is_rewriting |= node.entry.is_none() && node.size() == 0;
             node.cut_off();
+            node.has_refused_pages = true;
         }
         self.wake_senders(ino);
         written.map(|()| start)
