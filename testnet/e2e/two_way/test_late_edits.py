@@ -186,3 +186,13 @@ def test_new_file_follows_into_a_link(fixture: Fixture) -> None:
     laptop.sync(status=4)
     assert waiting(laptop) == {"Smith/Notes/diary"}
     assert fixture.objects().keys() == {"Smith/offer", "Smith/Notes/notes"}
+
+
+def test_moved_to_a_hidden_folder(fixture: Fixture) -> None:
+    laptop, desktop = fixture.pair(FILES)
+    laptop.write(EDIT)
+    (desktop.folder / ".trash").mkdir()
+    desktop.rename("Smith/costing", ".trash/costing")
+    desktop.sync()
+    assert "moved to .trash/costing on another computer" in laptop.sync().stderr
+    converge(laptop, desktop, KEPT | EDIT | {".trash/costing": b"costing"})

@@ -7,7 +7,7 @@ use protocol_base::{Cid, Codec};
 use rustix::io::Errno;
 
 use super::ModelVolume;
-use super::world::{IMAGE, World, index};
+use super::world::{IMAGE, TRASH, World, index};
 use crate::error::Result;
 use crate::state::{Ino, Program};
 use crate::volume::{AttributeChange, Opener};
@@ -131,7 +131,8 @@ impl User<'_> {
     /// Plays another client that moves an open document, if the new name is free.
     fn move_elsewhere(&self, ino: Ino) {
         let from = self.volume.last_path_of(ino).unwrap();
-        let to = format!("{}/{}", self.pick(FOLDERS), self.pick(DOCUMENTS));
+        let folder = if self.world().below(4) == 0 { TRASH } else { self.pick(FOLDERS) };
+        let to = format!("{folder}/{}", self.pick(DOCUMENTS));
         let source = self.world().objects.borrow().get(&from).copied();
         if let Some(source) = source {
             drop(self.world().rename(&from, &source, &to, None));

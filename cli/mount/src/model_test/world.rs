@@ -19,6 +19,8 @@ use crate::volume::sides::{
 
 /// A file that programs only ever rewrite as a whole. Its content repeats one byte, whose value is its length.
 pub(super) const IMAGE: &str = "image";
+/// A hidden folder, into which other clients move documents. No edit may follow them.
+pub(super) const TRASH: &str = ".trash";
 
 pub(super) struct World {
     prng: RefCell<Prng>,
@@ -152,6 +154,8 @@ impl World {
         self.log.borrow_mut().push((path.to_owned(), Some(entry)));
         let replaced = self.objects.borrow_mut().insert(path.to_owned(), entry);
         self.successors.borrow_mut().extend(replaced.map(|old| (old.version, entry.version)));
+        let is_edit = replaced.is_some_and(|old| old.cid != entry.cid);
+        assert!(!(is_edit && path.starts_with(TRASH)), "an edit has followed to {path}");
         let is_whole = |entry: Entry| {
             entry.size > 0
                 && self.contents.borrow()[&entry.cid]

@@ -1,5 +1,6 @@
 //! Directs the edit of a file that was moved or deleted meanwhile, and holds one that would gain readers.
 
+use cli_sync::two_way::enters_hidden_folder;
 use protocol_metadata::metadata::files::is_scratch_for;
 use rustix::io::Errno;
 
@@ -27,10 +28,9 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
             None => BaseName { path: unsent.path.clone(), version: base.version },
         };
         let found = self.cluster.locate(&name, None).await?;
-        // A move to a backup name is a step of a save, and a move to a desktop's trash is a deletion.
+        // A move to a backup name is a step of a save, and a move to a hidden folder such as a trash is a deletion.
         let is_followed = |path: &String| {
-            !is_scratch_for(path, &name.path)
-                && !path.split('/').any(|it| it.starts_with(".Trash-"))
+            !is_scratch_for(path, &name.path) && !enters_hidden_folder(&name.path, path)
         };
         let (target, gains_readers) = match found.path.filter(is_followed) {
             Some(path) => (path, found.gains_readers),

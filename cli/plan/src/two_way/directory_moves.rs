@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cli_base::target::parents;
 
 use super::base::Base;
+use super::following::enters_hidden_folder;
 use super::late_edits::Origin;
 use super::ledger::{Ledger, Record};
 use super::{FileAction, FileState, FileTask, Notice, Target, View, below, subtree};
@@ -241,6 +242,7 @@ impl View {
         self.folders.get(from).is_some_and(|it| it.is_local && !it.is_replaced())
             && self.folders.get(to).is_some_and(|it| it.is_remote && !it.refuses_move)
             && !self.is_in_group(to)
+            && !enters_hidden_folder(&format!("{from}/"), &format!("{to}/"))
             // A question can stay open for days, which must not hold up the rest of the folder.
             && !self.held.range(below(from)).any(|(_, reason)| reason.needs_person())
     }

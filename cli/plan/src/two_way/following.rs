@@ -14,6 +14,16 @@ use super::ledger::{Ledger, Record};
 use super::reused_names::is_backup_name;
 use super::{Draft, FileAction, FileState, Notice, Reason, Target, View, below};
 
+/// Whether a move takes a path into a hidden folder, as `note` to `.trash/note` does. Programs keep
+/// their trash and backups there, where nobody would look for an edit. A folder's path ends in a slash.
+pub fn enters_hidden_folder(from: &str, to: &str) -> bool {
+    let hidden = |path| {
+        let folders = str::split_inclusive(path, '/');
+        folders.filter(|name| name.starts_with('.') && name.ends_with('/'))
+    };
+    hidden(to).any(|new| !hidden(from).any(|old| old == new))
+}
+
 impl FileState {
     /// Returns the base to take along in a move. It identifies the present local file, which a save
     /// may have replaced, so that the engine can tell whether the move has happened.
@@ -43,12 +53,16 @@ impl View {
             let is_save = here.remote.is_some() && is_backup_name(&path, &key);
             let has_moved = has_origin(here) && here.is_overtaken() && !is_save;
             let there = self.counterpart(&path, &key).filter(|_| !paired.contains(&key));
-            if there.is_some_and(has_origin) && self.is_free_remotely(&path) {
+            if there.is_some_and(has_origin)
+                && self.is_free_remotely(&path)
+                && !enters_hidden_folder(&key, &path)
+            {
                 paired.insert(key.clone());
                 self.followed.insert(key, (path, Target::Remote));
             } else if let Some(there) = there.filter(|_| has_moved)
                 && !self.folders.contains_key(&key)
                 && self.is_free_locally(&key)
+                && !enters_hidden_folder(&path, &key)
             {
                 if open.contains(&path) {
                     self.hold(&path, Reason::Open);
@@ -136,7 +150,8 @@ impl View {
         let pairs = self.followed.iter().flat_map(|(from, (to, _))| [from, to]);
         let mut taken: BTreeSet<String> = pairs.cloned().collect();
         for root in roots.into_iter().filter(|root| !ledger.claims.contains_key(root)) {
-            let Some(new_root) = new_name(&root) else { continue };
+            let new_root = new_name(&root).filter(|new| !enters_hidden_folder(&root, new));
+            let Some(new_root) = new_root else { continue };
             let members =
                 self.groups.get(&root).map_or(vec![root.clone()], |it| it.members.clone());
             let stored = members

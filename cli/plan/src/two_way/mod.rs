@@ -34,6 +34,7 @@ use protocol_base::fault_injection::Bugs;
 pub use self::directory_moves::{DepartedFolder, DirectoryMove};
 use self::draft::Draft;
 pub use self::folder_moves::FolderMove;
+pub use self::following::enters_hidden_folder;
 use self::groups::{Group, Install};
 use self::late_edits::LateEdit;
 use self::ledger::Record;

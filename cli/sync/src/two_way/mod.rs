@@ -31,6 +31,7 @@ use std::path::Path;
 use cli_base::failure::io_fault;
 use cli_base::target::SCHEME;
 use cli_client::endpoint::Endpoints;
+pub use cli_plan::two_way::enters_hidden_folder;
 use cli_plan::two_way::ignore::IGNORE_FILE;
 use cli_plan::two_way::{FileAction, FolderAction, Reason, Target};
 use cli_transfer::filter::Filter;

@@ -212,7 +212,9 @@ fn edit_beside_a_move(run: &mut Run) -> Result<(), Violation> {
     start(run)?;
     let mut world = run.world.borrow_mut();
     let mover = world.random.index(2).unwrap();
-    let moves = [(FILE, "pa/new"), (FILE, "pb/file"), ("pa", "pc"), ("pa", "pb/inner")];
+    let visible = [(FILE, "pa/new"), (FILE, "pb/file"), ("pa", "pc"), ("pa", "pb/inner")];
+    let hidden = [(FILE, "pb/.trash/file"), ("pa", "pb/.trash/pa"), ("pa", "pb/.old")];
+    let moves = [&visible[..], &hidden].concat();
     let (from, to) = moves[world.random.index(moves.len()).unwrap()];
     world.rename(mover, from, to);
     let edit = world.save_somehow(1 - mover, FILE);
@@ -220,6 +222,9 @@ fn edit_beside_a_move(run: &mut Run) -> Result<(), Violation> {
     reconnect(run)?;
     run.converge()?;
     let world = run.world.borrow();
+    if hidden.contains(&(from, to)) {
+        return if world.keys_of(edit) == [FILE] { Ok(()) } else { Err(Violation::Misplaced) };
+    }
     let has_followed = world.keys_of(edit) == [FILE.replacen(from, to, 1)];
     if has_followed && !world.objects.contains_key(FILE) {
         Ok(())
@@ -285,7 +290,7 @@ fn edit_beside_a_new_link(run: &mut Run) -> Result<(), Violation> {
 }
 
 #[test]
-fn an_edit_follows_its_file_whichever_side_moved_it() {
+fn an_edit_follows_its_file_from_either_side_but_not_into_a_hidden_folder() {
     check(SEEDS, false, edit_beside_a_move);
 }
 
