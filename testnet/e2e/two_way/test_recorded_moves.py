@@ -237,3 +237,16 @@ def test_watch_during_a_long_rename(fixture: Fixture) -> None:
     watch.stop()
     converge(laptop, desktop, {f"new/{name}": content for name, content in files.items()})
     assert "old" not in laptop.paths()
+
+
+def test_renamed_beside_a_swap_file(fixture: Fixture) -> None:
+    laptop, desktop = fixture.pair(folders("Old"))
+    laptop.write({"Old/draft": b"draft"})
+    desktop.rename("Old", "New")
+    desktop.sync()
+    with (laptop.folder / "Old/.draft.swp").open("wb"):
+        laptop.sync(status=4)
+        assert waiting(laptop) == {"Old/.draft.swp"} and set(fixture.objects()) == set(folders("New"))
+    laptop.delete("Old/.draft.swp")
+    converge(laptop, desktop, folders("New") | {"New/draft": b"draft"})
+    assert not (desktop.folder / "Old").exists()

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use cli_plan::two_way::groups::root_of;
 use cli_plan::two_way::ignore::is_disposable;
 use cli_plan::two_way::ledger::{Record, Withheld};
-use cli_plan::two_way::{DirectoryMove, Notice, below};
+use cli_plan::two_way::{DirectoryMove, Notice, Reason, View, below};
 use protocol_base::Fault;
 
 use super::Engine;
@@ -13,6 +13,23 @@ use super::groups::{Entries, files_of};
 use crate::two_way::sides::{LocalEntry, LocalSide, RemoteSide};
 
 impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
+    /// Makes a rename wait while a program writes to any file in its directory, even a new or ignored one.
+    pub(super) async fn hold_busy_directories(&self, view: &mut View) -> Result<(), Fault> {
+        let renamed = Vec::from_iter(view.renamed_folders.keys().cloned());
+        if renamed.is_empty() {
+            return Ok(());
+        }
+        let entries = self.list(renamed.clone()).await?;
+        let open = self.open_files(entries.into_keys().collect()).await?;
+        for folder in &renamed {
+            for path in open.range(below(folder)) {
+                view.hold(path, Reason::Open);
+                view.pause(folder);
+            }
+        }
+        Ok(())
+    }
+
     /// Renames a directory, which keeps its mode and whatever does not sync in it. Returns whether it has moved.
     pub(super) async fn move_directory(&self, folder: &DirectoryMove) -> Result<bool, Fault> {
         let DirectoryMove { from, to, tasks, .. } = folder;
@@ -44,7 +61,8 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             records.extend(self.forget_folders(from));
             let folders = ledger.folders.range(below(from)).filter(|it| entries.contains_key(*it));
             records.extend(folders.map(|path| Record::Folder(renamed(path), true)));
-        } else {
+        } else if open.is_empty() {
+            // The files then move one by one. After a file was opened, the next round waits instead.
             self.agenda.borrow_mut().refused_moves.insert(to.clone());
         }
         self.complete_changes(

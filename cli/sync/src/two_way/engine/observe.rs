@@ -61,6 +61,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         }
         if !is_preliminary {
             Box::pin(self.find_renamed_folders(&mut view)).await?;
+            Box::pin(self.hold_busy_directories(&mut view)).await?;
         }
         self.find_restored(&mut view).await?;
         Box::pin(self.read_checkouts(&view)).await?;

@@ -1,8 +1,10 @@
 //! Days on which a desk copies, renames and deletes similar folders, while a laptop works offline.
 //!
 //! The oracle knows which file or directory is which on each disk, and every name that a user has
-//! given to it. The laptop's work may appear only at a path that is made of such names.
+//! given to it. The laptop's work may appear only at a path that is made of such names. If the desk has
+//! only renamed a folder, all of the work must follow, and the old name must not return.
 
+use std::cell::RefMut;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -167,8 +169,35 @@ fn start(run: &mut Run) -> Result<(), Violation> {
     Ok(())
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Day {
+    Busy,
+    /// The desk renames one folder, and the laptop returns with one of its files open.
+    OneRename,
+}
+
+/// Renames a folder on the desk, and lets the laptop sync beside an open file. Returns the old name.
+fn rename_beside_open_file(
+    run: &mut Run,
+    names: &mut Names,
+    open: &str,
+) -> Result<String, Violation> {
+    let mut world = run.world.borrow_mut();
+    let folders = Vec::from_iter(parents(open).take_while(|it| !it.contains(".git")));
+    let (from, to) = (world.any_of(&folders).unwrap(), "pNew");
+    world.trace.push(format!("the desk renames {from} to {to}, and the laptop has {open} open"));
+    world.computers[DESK].rename(from, to).unwrap();
+    world.computers[DESK].durable = world.computers[DESK].disk.clone();
+    names.note(&world, DESK, false);
+    drop(world);
+    run.settle()?;
+    let laptop = &mut RefMut::map(run.world.borrow_mut(), |it| &mut it.computers[LAPTOP]);
+    laptop.handle = laptop.file(open).unwrap().metadata.id.map(|inode| (0, inode));
+    Ok(from.to_owned())
+}
+
 /// Returns whether some of the work has left its path.
-fn day(run: &mut Run) -> Result<bool, Violation> {
+fn day(run: &mut Run, kind: Day) -> Result<bool, Violation> {
     start(run)?;
     let mut names = Names::default();
     let mut world = run.world.borrow_mut();
@@ -180,14 +209,24 @@ fn day(run: &mut Run) -> Result<bool, Violation> {
         names.note(&world, LAPTOP, false);
         work.insert(path.clone(), (content, names.item(&world, LAPTOP, &path)));
     }
-    if let Some(folder) = world.any_entry(LAPTOP, false).filter(|_| world.random.chance(1, 6)) {
+    if let Some(folder) =
+        world.any_entry(LAPTOP, false).filter(|_| kind == Day::Busy && world.random.chance(1, 6))
+    {
         world.computers[LAPTOP].rename(&folder, "pNew").unwrap();
         world.trace.push(format!("the laptop renames {folder} to pNew"));
         names.note(&world, LAPTOP, false);
     }
     world.computers[LAPTOP].durable = world.computers[LAPTOP].disk.clone();
+    let open =
+        (kind == Day::OneRename).then(|| world.any_of(&Vec::from_iter(work.keys()))).flatten();
     drop(world);
-    for _ in 0..6 {
+    let rename = open.map(|open| rename_beside_open_file(run, &mut names, open)).transpose()?;
+    if rename.is_some() {
+        run.switched_off = None;
+        (0..200).for_each(|step| _ = run.poll(LAPTOP, step % 2));
+        run.switched_off = Some(LAPTOP);
+    }
+    for _ in (0..6).filter(|_| kind == Day::Busy) {
         let mut world = run.world.borrow_mut();
         let change = world.reorganise();
         world.trace.extend(change);
@@ -208,7 +247,8 @@ fn day(run: &mut Run) -> Result<bool, Violation> {
     let mut has_moved = false;
     for (written, (content, item)) in &work {
         for (path, _) in found.iter().filter(|(_, cid)| cid == content) {
-            if !names.allows(item, path) {
+            let is_left = rename.as_ref().is_some_and(|from| is_within(path, from));
+            if is_left || !names.allows(item, path) {
                 world.trace.push(format!("{written} is misplaced at {path}"));
                 return Err(Violation::Misplaced);
             }
@@ -226,7 +266,12 @@ fn any_day(run: &mut Run) -> Result<(), Violation> {
     let mut world = run.world.borrow_mut();
     world.lineage.keeps_no_records = world.random.chance(1, 8);
     drop(world);
-    day(run).map(drop)
+    day(run, Day::Busy).map(drop)
+}
+
+#[test]
+fn a_rename_waits_for_an_open_file_and_takes_all_work_along() {
+    super::check(3 * super::QUICK_SEEDS, false, |run| day(run, Day::OneRename).map(drop));
 }
 
 #[test]
@@ -251,6 +296,6 @@ fn a_folder_in_the_way_of_a_rename_is_deleted_at_once() {
 /// The oracle would also accept a sync that follows nothing.
 #[test]
 fn work_follows_on_some_days() {
-    let moves = |seed| day(&mut Run::new(World::new(seed, false))) == Ok(true);
+    let moves = |seed| day(&mut Run::new(World::new(seed, false)), Day::Busy) == Ok(true);
     assert!((0..super::QUICK_SEEDS).filter(|seed| moves(*seed)).count() >= 5);
 }
