@@ -2,6 +2,8 @@
 
 from urllib.parse import quote
 
+from harness.processes import wait_until
+
 from two_way.computer import converge, numbered
 from two_way.fixture import Fixture
 
@@ -49,6 +51,24 @@ def test_default_ignores(fixture: Fixture) -> None:
     laptop.delete(*ignored[-2:])
     laptop.sync()
     assert set(fixture.objects()) == set(synced), fixture.objects()
+
+
+def test_says_what_it_left_out(fixture: Fixture) -> None:
+    laptop, _ = fixture.pair({".shoalignore": b"build/", "drawing": b"1"})
+    laptop.write(dict.fromkeys([".DS_Store", "Bracket.RevB.part", "#A-101#", "build/a", "build/b", "a.iso"], b"2"))
+    fixture.put("Hinge.RevA.part", b"3")
+    excluded = ["#A-101#", "Bracket.RevB.part", "Hinge.RevA.part", "a.iso", "build/", ".DS_Store"]
+    for flags in ([], ["--dry-run"]):
+        assert laptop.sync_json("--exclude=*.iso", *flags)["excluded"] == excluded
+    assert "left out #A-101#, Bracket.RevB.part" in laptop.sync("--exclude=*.iso").stdout
+    listed = laptop.shoal("folder", "ls", laptop.folder).stdout
+    assert all(name in listed for name in excluded), listed
+
+    laptop.watch()
+    excluded.remove("a.iso")
+    wait_until("the first round", lambda: laptop.status().get("excluded") == excluded)
+    laptop.rename("#A-101#", ".Trash-1")
+    wait_until("the new name", lambda: laptop.status().get("excluded") == [".Trash-1", *excluded[1:]])
 
 
 def test_dry_run(fixture: Fixture) -> None:

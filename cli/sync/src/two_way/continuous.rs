@@ -12,6 +12,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use cli_base::target::parents;
 use cli_plan::backlog::Backlog;
 use cli_plan::two_way::REST_SECONDS;
 use cli_plan::two_way::ignore::is_ignore_file;
@@ -27,6 +28,7 @@ use super::TwoWay;
 use super::decision::Answer;
 use super::monitor::{report_events, report_problems};
 use super::session::Session;
+use super::sides::LocalSide;
 use super::status::{FolderStatus, LISTED_MAX};
 use crate::watch::{
     self, FAILURE_DELAY_MAX, Job, OpenFile, Outcome, ProblemLog, Queue, Watched, Watches, backoff,
@@ -211,8 +213,19 @@ impl Watched for Watch<'_> {
 
     fn ignores(&self, path: &str) -> bool {
         // An event does not say whether its path is a file or a folder.
-        let rules = self.session.engine.rules.borrow();
-        !is_ignore_file(path) && rules.ignores_key(path) && rules.ignores_key(&format!("{path}/"))
+        let engine = &self.session.engine;
+        let rules = engine.rules.borrow();
+        // The status names the outermost ignored paths, so one that appears or vanishes needs a round.
+        let is_news = || {
+            !parents(path).any(|folder| rules.ignores(folder, true))
+                && engine.local.exists(path).is_ok_and(|exists| {
+                    exists != engine.agenda.borrow().excluded.contains_key(path)
+                })
+        };
+        !is_ignore_file(path)
+            && rules.ignores_key(path)
+            && rules.ignores_key(&format!("{path}/"))
+            && !is_news()
     }
 }
 
@@ -249,6 +262,9 @@ impl Watch<'_> {
         report.set_unchanged(agenda.unchanged);
         report_events(&mut agenda, &report);
         self.reported.replace_with(|reported| report_problems(&agenda, reported, &report));
+        if is_full {
+            agenda.exclusions().for_each(|path| report.exclude(path));
+        }
         report.log_pass(is_full && result.is_ok(), self.json);
         result
     }

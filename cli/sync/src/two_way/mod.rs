@@ -111,6 +111,7 @@ impl<'a> TwoWay<'a> {
                 report.fail(Fault::new(Kind::Conflict, group.message));
             }
         }
+        session.engine.agenda.borrow().exclusions().for_each(|path| report.exclude(path));
         report_problems(&session.engine.agenda.borrow(), &BTreeSet::new(), report);
         session.monitor.publish(session, Vec::new());
         result.and_then(|()| session.rest())
@@ -170,6 +171,7 @@ impl<'a> TwoWay<'a> {
         let mut agenda = engine.agenda.borrow_mut();
         report.set_unchanged(agenda.unchanged);
         report_events(&mut agenda, report);
+        agenda.exclusions().for_each(|path| report.exclude(path));
         report_problems(&agenda, &BTreeSet::new(), report);
         Ok(())
     }

@@ -83,6 +83,8 @@ impl Monitor {
             .collect();
         status.skipped =
             skipped.iter().map(|(path, why)| describe(path, why)).take(LISTED_MAX).collect();
+        status.excluded = agenda.exclusions().take(LISTED_MAX).collect();
+        status.excluded_count = agenda.excluded.len() as u64;
         let now = Utc::now().to_rfc3339_opts(SecondsFormat::Secs, true);
         for notice in agenda.notices.iter().take(LISTED_MAX) {
             let notice = MoveNotice::new(notice, now.clone());

@@ -78,7 +78,9 @@ impl Scanner {
                 listing.folder_ids.extend(id.map(|id| (key.clone(), id)));
                 LocalEntry::Folder { is_empty }
             }
-            Found::Excluded => LocalEntry::Ignored,
+            Found::Excluded => LocalEntry::Ignored {
+                is_folder: self.root.join(&key).symlink_metadata().is_ok_and(|it| it.is_dir()),
+            },
             Found::Symlink => LocalEntry::Skipped("it is a symlink"),
             Found::Skipped(reason) => LocalEntry::Skipped(reason),
             Found::Unreadable(fault) => LocalEntry::Unreadable(Box::new(fault)),

@@ -25,7 +25,7 @@ pub(super) const DISPLACED_SUFFIX: &str = ".old";
 pub(super) enum LocalEntry {
     File(LocalFile),
     Folder { is_empty: bool },
-    Ignored,
+    Ignored { is_folder: bool },
     Skipped(&'static str),
     Unreadable(Box<Fault>),
 }

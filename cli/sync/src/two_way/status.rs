@@ -66,6 +66,9 @@ pub struct FolderStatus {
     pub errors: Vec<String>,
     pub error_count: u64,
     pub skipped: Vec<String>,
+    /// What the ignore patterns leave out, including the default ones. A folder's path ends in a slash.
+    pub excluded: Vec<String>,
+    pub excluded_count: u64,
     /// Why the folder is offline or stopped.
     pub problem: Option<String>,
     /// What `shoal folder confirm` would accept without the id of a group.

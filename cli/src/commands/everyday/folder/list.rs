@@ -143,6 +143,7 @@ impl FolderRow {
         add_items("moved", &moves, moves.len() as u64);
         add_items("error", &status.errors, status.error_count);
         add_items("skipped", &status.skipped, status.skipped.len() as u64);
+        add_items("left out", &status.excluded, status.excluded_count);
         fields
     }
 }

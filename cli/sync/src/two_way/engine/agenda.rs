@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use cli_base::target::parents;
 use cli_plan::two_way::groups::{Group, Install};
+use cli_plan::two_way::ignore::is_disposable;
 use cli_plan::two_way::late_edits::LateEdit;
 use cli_plan::two_way::{FileAction, FileState, FileTask, Notice, Reason, Target};
 use cli_transfer::scope::Scope;
@@ -77,6 +78,8 @@ pub(crate) struct Agenda {
     /// The paths that are paused until they change or [`Self::retry_failures`] is called.
     pub(crate) failures: BTreeMap<String, Fault>,
     pub(crate) omissions: BTreeMap<String, Omission>,
+    /// The outermost ignored paths on either side, and whether each is a folder.
+    pub(crate) excluded: BTreeMap<String, bool>,
     pub(crate) events: Vec<Event>,
     /// What the user has been told since the sync was last quiet. Several rounds may find one thing.
     pub(crate) notices: BTreeSet<Notice>,
@@ -139,6 +142,14 @@ impl Agenda {
 
     pub(crate) fn is_done(&self) -> bool {
         !self.has_backlog() && self.unsettled == 0 && self.failures.is_empty()
+    }
+
+    /// Yields the ignored paths, with a slash after a folder's. Files such as `.DS_Store` come last.
+    pub(crate) fn exclusions(&self) -> impl Iterator<Item = String> {
+        let all = || self.excluded.iter();
+        let sorted =
+            all().filter(|it| !is_disposable(it.0)).chain(all().filter(|it| is_disposable(it.0)));
+        sorted.map(|(path, is_folder)| if *is_folder { format!("{path}/") } else { path.clone() })
     }
 
     /// Returns the sorted paths that wait for each reason.

@@ -70,7 +70,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         let old = rules.with_sources(&old).map_err(|reason| Fault::new(Kind::Internal, reason))?;
         let mut records = Vec::new();
         for (path, entry) in
-            local.entries.iter().filter(|(_, it)| !matches!(it, LocalEntry::Ignored))
+            local.entries.iter().filter(|(_, it)| !matches!(it, LocalEntry::Ignored { .. }))
         {
             let is_folder = !matches!(entry, LocalEntry::File(_));
             let is_uncovered = old.ignores(path, is_folder)

@@ -39,7 +39,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         let entries = self.list(vec![from.clone()]).await?;
         let inside = || entries.range(below(from));
         // A rule that names the old path does not ignore the new one.
-        let ignored = inside().filter(|(_, entry)| matches!(entry, LocalEntry::Ignored));
+        let ignored = inside().filter(|(_, entry)| matches!(entry, LocalEntry::Ignored { .. }));
         self.commit(
             ignored
                 .map(|(path, _)| Record::Withheld(renamed(path), Some(Withheld::Unignored)))
@@ -79,9 +79,9 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         entries: &Entries,
     ) {
         let unsent = unsent.iter().map(|path| root_of(path, |it| it.ends_with("/.git/")));
-        let ignored = entries
-            .range(below(from))
-            .filter(|(path, entry)| matches!(entry, LocalEntry::Ignored) && !is_disposable(path));
+        let ignored = entries.range(below(from)).filter(|(path, entry)| {
+            matches!(entry, LocalEntry::Ignored { .. }) && !is_disposable(path)
+        });
         let unsent = unsent.filter_map(|path| path.get(to.len()..));
         let items = BTreeSet::from_iter(unsent.chain(ignored.map(|(path, _)| &path[from.len()..])));
         if let Some(first) = items.first() {

@@ -125,7 +125,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         let remote = self.remote.listing();
         let rules = self.rules.borrow();
         let local =
-            entries.range(below(directory)).filter(|it| matches!(it.1, LocalEntry::Ignored));
+            entries.range(below(directory)).filter(|it| matches!(it.1, LocalEntry::Ignored { .. }));
         let stored =
             remote.range(below(directory)).map(|it| it.0).filter(|it| rules.ignores_key(it));
         let is_needed = |path: &&String| {

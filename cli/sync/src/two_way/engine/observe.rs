@@ -13,6 +13,7 @@ use cli_plan::two_way::{
     subtree,
 };
 use cli_transfer::scope::Scope;
+use cli_transfer::trash::STATE_DIRECTORY;
 use protocol_base::Fault;
 use protocol_base::fault_injection::Bug;
 
@@ -40,6 +41,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         let scope = scope.as_ref();
         self.commit(self.resolve_remote_intents(scope, &local))?;
         self.commit(self.follow_withheld(&local))?;
+        self.note_exclusions(scope, &local);
         let (mut view, ignored) = self.view(scope, &local);
         view.is_preliminary = is_preliminary;
         self.commit(ignored)?;
@@ -250,6 +252,30 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         [records, old_names].concat()
     }
 
+    /// Updates the agenda's list of what the patterns leave out on either side.
+    fn note_exclusions(&self, scope: Option<&Scope>, local: &LocalListing) {
+        let (remote, rules) = (self.remote.listing(), self.rules.borrow());
+        let excluded = &mut self.agenda.borrow_mut().excluded;
+        excluded.retain(|path, _| {
+            let exists = || {
+                subtree(&remote, path).next().is_some() || self.local.exists(path).unwrap_or(true)
+            };
+            scope.is_some_and(|scope| !scope.touches(path) || exists())
+        });
+        for (path, entry) in &local.entries {
+            if let LocalEntry::Ignored { is_folder } = entry {
+                excluded.insert(path.clone(), *is_folder);
+            } else {
+                excluded.remove(path);
+            }
+        }
+        for key in keys_within(&remote, scope).filter(|key| rules.ignores_key(key)) {
+            let folder = parents(key).find(|folder| rules.ignores(folder, true));
+            excluded.insert(folder.unwrap_or(key).to_owned(), folder.is_some());
+        }
+        excluded.remove(STATE_DIRECTORY);
+    }
+
     /// Returns the view, and the records for the synced paths that are now ignored.
     fn view(&self, scope: Option<&Scope>, local: &LocalListing) -> (View, Vec<Record>) {
         let ledger = self.ledger.borrow();
@@ -270,7 +296,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             let (set, omission) = match entry {
                 LocalEntry::File(_) => (&mut files, None),
                 LocalEntry::Folder { .. } => (&mut folders, None),
-                LocalEntry::Ignored => (&mut opaque, None),
+                LocalEntry::Ignored { .. } => (&mut opaque, None),
                 LocalEntry::Skipped(reason) => (&mut opaque, Some(Omission::Skipped(reason))),
                 LocalEntry::Unreadable(fault) => {
                     (&mut opaque, Some(Omission::Unreadable((**fault).clone())))

@@ -127,7 +127,9 @@ impl LocalSide for ModelSide {
             let mut others =
                 computer.disk.keys().filter(|other| *other != path && is_within(other, path));
             let entry = match entry {
-                _ if rules.ignores(path, entry.is_none()) => LocalEntry::Ignored,
+                _ if rules.ignores(path, entry.is_none()) => {
+                    LocalEntry::Ignored { is_folder: entry.is_none() }
+                }
                 Some(file) => LocalEntry::File(file.metadata),
                 None => {
                     LocalEntry::Folder { is_empty: others.all(|other| rules.ignores_key(other)) }
