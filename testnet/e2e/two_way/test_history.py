@@ -1,5 +1,8 @@
 """Saving and restoring fit in a quota, and the owner of a shared folder pays for it."""
 
+import json
+import re
+import shlex
 import time
 from datetime import UTC, datetime
 
@@ -58,3 +61,25 @@ def test_a_restore_fits_and_the_refusal_names_the_setting(fixture: Fixture) -> N
     assert f"shoal bucket set {fixture.bucket} --thin-history true" in laptop.sync(status=5).stderr
     laptop.shoal("bucket", "set", fixture.bucket, "--thin-history", "true")
     laptop.sync()
+
+
+def test_a_history_that_cannot_move_is_kept(fixture: Fixture) -> None:
+    fixture.cluster.shoal("bucket", "create", fixture.bucket)
+    fixture.cluster.shoal("bucket", "set", fixture.bucket, "--keep-deleted=1h")
+    # A long name lowers the number of versions that one move can take.
+    name = "/".join(["x" * 230] * 4)
+    for number in range(750):
+        fixture.put(f"old/{name}", str(number).encode())
+    laptop = fixture.computer("laptop")
+    laptop.sync()
+    laptop.rename("old", "new")
+    for _ in range(2):
+        assert f"shoal bucket set {fixture.bucket} --keep-deleted 30d" in laptop.sync(status=4).stderr
+        assert set(fixture.objects()) == {f"old/{name}"}
+    laptop.shoal("bucket", "set", fixture.bucket, "--keep-deleted", "30d")
+    message = laptop.sync().stderr
+    assert set(fixture.objects()) == {f"new/{name}"} and not (laptop.folder / "old").exists()
+    found = re.search(r"stay under the old name for .*; see `shoal (versions .*)`", message)
+    assert found, message
+    assert len(json.loads(laptop.shoal(*shlex.split(found[1]), "--json").stdout)["versions"]) >= 750
+    assert "its earlier versions stay" in laptop.status()["moves"][0]["message"]

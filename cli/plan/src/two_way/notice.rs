@@ -1,4 +1,4 @@
-//! What the user must be told about unsent work whose file or folder was moved elsewhere.
+//! What the user must be told about work or history that was affected by a move.
 
 use std::fmt;
 
@@ -11,6 +11,8 @@ pub enum Notice {
     Stayed { path: String, moved_to: Option<String> },
     /// This computer and another have given one folder different names.
     RenamedTwice { path: String, old_path: String, moved_to: String },
+    /// The cluster has refused to move a file, which is copied instead. `place` says where its history is.
+    HistoryStayed { path: String, old_path: String, place: String },
 }
 
 impl fmt::Display for Notice {
@@ -31,6 +33,10 @@ impl fmt::Display for Notice {
             Self::RenamedTwice { path, old_path, moved_to } => write!(
                 f,
                 "conflict: {old_path} was renamed to {path} here, and to {moved_to} on another computer; both are kept"
+            ),
+            Self::HistoryStayed { path, old_path, place } => write!(
+                f,
+                "{old_path} cannot be moved, so it is copied to {path}; its earlier versions stay {place}"
             ),
         }
     }

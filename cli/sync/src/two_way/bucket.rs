@@ -512,6 +512,10 @@ impl RemoteSide for Bucket<'_> {
         moves::move_object(self.side.endpoints, &from, &version, &to, &conditions).await.map(drop)
     }
 
+    async fn place_of_history(&self, path: &str) -> Result<Option<String>, Fault> {
+        Box::pin(versions::place_of_history(self.side, path)).await
+    }
+
     async fn end_sharing(&self, key: &str) -> Result<(), Fault> {
         match moves::end_sharing(self.side.endpoints, &self.side.folder.name(key)?).await {
             Err(fault) if fault.kind == Kind::Denied => Ok(()),

@@ -237,6 +237,12 @@ pub(super) trait RemoteSide {
         origin: Option<&Origin>,
     ) -> Result<(), Fault>;
 
+    /// Says where the earlier versions of a file stay once it is deleted, if it has any. Fails if they
+    /// would soon be lost.
+    async fn place_of_history(&self, _path: &str) -> Result<Option<String>, Fault> {
+        Ok(None)
+    }
+
     /// Ends the shares and links of a file, or those at and below a key that ends in a slash.
     async fn end_sharing(&self, key: &str) -> Result<(), Fault>;
 

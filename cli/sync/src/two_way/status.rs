@@ -100,7 +100,9 @@ pub struct MoveNotice {
 impl MoveNotice {
     pub(super) fn new(notice: &Notice, at: String) -> Self {
         let (path, old_path, moved_to) = match notice.clone() {
-            Notice::Followed { path, old_path } => (path, Some(old_path), None),
+            Notice::Followed { path, old_path } | Notice::HistoryStayed { path, old_path, .. } => {
+                (path, Some(old_path), None)
+            }
             Notice::Stayed { path, moved_to } => (path, None, moved_to),
             Notice::RenamedTwice { path, old_path, moved_to } => {
                 (path, Some(old_path), Some(moved_to))

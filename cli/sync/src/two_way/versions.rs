@@ -2,16 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cli_base::target::{BucketPrefix, Name, segment};
+use cli_base::output::duration_text;
+use cli_base::target::{BucketPrefix, Name, SCHEME, segment};
 use cli_client::late_edits::{EditBase, base_version, whereabouts};
 use cli_client::listing::Pages;
+use cli_client::metadata::read_bucket;
 use cli_client::moves::{self, move_object};
 use cli_client::request::ApiRequest;
 use cli_plan::two_way::late_edits::{LateEdit, Origin};
-use cli_transfer::JOBS_DEFAULT;
 use cli_transfer::scan::LISTING_ENTRIES_MAX;
+use cli_transfer::{JOBS_DEFAULT, is_transient};
 use futures::stream::{self, StreamExt, TryStreamExt};
+use protocol_api::doctor::text::shell_word;
 use protocol_api::{Object, ObjectOp, TrashList};
+use protocol_base::limits::HOME_TRASH_MS;
 use protocol_base::{Cid, Fault, Kind};
 
 use super::bucket::Bucket;
@@ -88,6 +92,31 @@ pub(super) async fn deleted_keys(side: Side<'_>) -> Result<BTreeMap<String, Opti
             Some((it.key.strip_prefix(&location.prefix)?.to_owned(), parse_time(&it.deleted)))
         }));
     }
+}
+
+/// See [`super::sides::RemoteSide::place_of_history`].
+pub(super) async fn place_of_history(
+    Side { endpoints, folder }: Side<'_>,
+    path: &str,
+) -> Result<Option<String>, Fault> {
+    if folder.versions(endpoints, path).await?.len() < 2 {
+        return Ok(None);
+    }
+    let bucket = &folder.location().bucket;
+    // The recipient of a share cannot read the bucket's settings.
+    let period_ms = match read_bucket(endpoints, bucket).await {
+        Err(fault) if is_transient(&fault) => return Err(fault),
+        found => found.ok().and_then(|it| it.trash_period_ms),
+    };
+    if let Some(short) = period_ms.filter(|it| *it < HOME_TRASH_MS).map(duration_text) {
+        let detail = format!(
+            "cannot rename {path} with its earlier versions, and bucket {bucket} would keep them under the old name for only {short}; run `shoal bucket set {bucket} --keep-deleted 30d`"
+        );
+        return Err(Fault::new(Kind::Conflict, detail));
+    }
+    let period = period_ms.map(|it| format!(" for {}", duration_text(it))).unwrap_or_default();
+    let name = shell_word(&format!("{SCHEME}{folder}{path}"));
+    Ok(Some(format!("under the old name{period}; see `shoal versions {name}`")))
 }
 
 /// Judges the late edit at `path`, and returns the base with which a write repeats that check.

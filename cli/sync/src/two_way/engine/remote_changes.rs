@@ -6,7 +6,7 @@ use cli_base::target::parents;
 use cli_plan::two_way::base::Base;
 use cli_plan::two_way::groups::{MEMBER_SEAL, root_of};
 use cli_plan::two_way::ledger::{FolderIntent, Record, RemoteIntent};
-use cli_plan::two_way::{FileAction, FileTask};
+use cli_plan::two_way::{FileAction, FileTask, Notice};
 use cli_transfer::is_transient;
 use protocol_base::{Fault, Kind};
 
@@ -75,10 +75,21 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             if !state.is_vacated && self.local.has_file(from)? {
                 return Err(changed(from));
             }
-            self.remote
-                .rename(from, *version, path, origin.as_ref())
-                .await
-                .map_err(|fault| self.refuse_move(path, fault))?;
+            if let Err(fault) = self.remote.rename(from, *version, path, origin.as_ref()).await {
+                // A user who may not move the file may not delete it either, so its history is safe.
+                if self.needs_copy(path, &fault)
+                    && fault.kind != Kind::Denied
+                    && let Some(place) = self.remote.place_of_history(from).await?
+                {
+                    let (path, old_path) = (path.clone(), from.clone());
+                    self.agenda.borrow_mut().notify(Notice::HistoryStayed {
+                        path,
+                        old_path,
+                        place,
+                    });
+                }
+                return Err(self.refuse_move(path, fault));
+            }
         } else if let (FileAction::Relabel(_), Some(object), Some(modified)) =
             (&task.action, state.remote, result.base.and_then(|it| it.remote_modified))
         {
@@ -105,12 +116,17 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         Ok(result)
     }
 
-    /// Makes the next round copy a file that cannot be moved, as under an object lock.
-    pub(super) fn refuse_move(&self, path: &str, fault: Fault) -> Fault {
+    /// Whether a move to `path` that has failed in this way can never succeed.
+    fn needs_copy(&self, path: &str, fault: &Fault) -> bool {
         // A copy would leave a late edit behind, so its move waits for room.
         let awaits_room =
             fault.kind == Kind::Full && self.ledger.borrow().origins.contains_key(path);
-        if awaits_room || is_race(&fault) || is_transient(&fault) {
+        !(awaits_room || is_race(fault) || is_transient(fault))
+    }
+
+    /// Makes the next round copy a file that cannot be moved, as under an object lock.
+    pub(super) fn refuse_move(&self, path: &str, fault: Fault) -> Fault {
+        if !self.needs_copy(path, &fault) {
             return fault;
         }
         self.agenda.borrow_mut().refused_moves.insert(path.to_owned());
