@@ -14,7 +14,7 @@ from two_way.fixture import Fixture
 
 GROUPS = ["changes", "conflicts", "selection", "safety", "shares", "traffic", "background", "editors", "disks"]
 GROUPS += ["engine", "groups", "local", "history", "folders", "programs", "ransomware", "hashing", "questions", "late_edits"]
-GROUPS += ["recorded_moves"]
+GROUPS += ["recorded_moves", "symlinks"]
 # This group needs `--wine`.
 OPTIONAL_GROUPS = ["windows"]
 

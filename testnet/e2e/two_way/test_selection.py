@@ -1,7 +1,5 @@
 """Paths that are ignored, skipped or only planned stay as they are on both sides."""
 
-from urllib.parse import quote
-
 from harness.processes import wait_until
 
 from two_way.computer import converge, numbered
@@ -111,51 +109,6 @@ def test_unsafe_keys(fixture: Fixture) -> None:
         laptop.assert_files({"kept": b"kept", "safe": b"safe"})
         assert fixture.objects() == before
     assert not (laptop.home / "escaped").exists() and not (laptop.folder / ".shoal/planted").exists()
-
-
-def test_symlinks(fixture: Fixture) -> None:
-    """Sync neither reads nor writes through a symlink, and a symlink in place of a file is no deletion."""
-    laptop, _ = fixture.pair({"replaced": b"file"})
-    outside = laptop.home / "outside"
-    outside.mkdir()
-    (outside / "private").write_bytes(b"private")
-    (laptop.folder / "shortcut").symlink_to(outside)
-    assert "shortcut" in laptop.sync().stderr
-    assert set(fixture.objects()) == {"replaced"}
-
-    laptop.delete("replaced")
-    (laptop.folder / "replaced").symlink_to(outside / "private")
-    fixture.put("shortcut/planted", b"planted")
-    before = fixture.objects()
-    assert laptop.sync(status=None).returncode in (0, 4)
-    assert {path.name: path.read_bytes() for path in outside.iterdir()} == {"private": b"private"}
-    assert fixture.objects() == before
-
-
-def test_stored_symlinks(fixture: Fixture) -> None:
-    """A mount's symlink is skipped and is no deletion, also where an earlier client has written it as a file."""
-    laptop = fixture.computer("laptop")
-    for name in ("kept", "deleted here", "deleted there", "replaced"):
-        fixture.put(name, b"file" if name == "replaced" else b"target")
-    laptop.sync()
-    held = laptop.files()
-    for name in (*held, "folder/new"):
-        route = f"objects/{quote(f'{fixture.remote}/{name}')}?metadata=shoal-symlink=0:unsigned"
-        fixture.cluster.api("PUT", route, b"target")
-    links = fixture.objects()
-    assert "skipped folder/new: it is a symlink" in laptop.sync().stderr
-    laptop.assert_files(held)
-
-    laptop.delete("deleted here")
-    fixture.cluster.shoal("rm", f"{fixture.remote}/deleted there")
-    del links["deleted there"]
-    laptop.sync()
-    laptop.assert_files({"kept": b"target", "replaced": b"file"})
-    assert fixture.objects() == links
-
-    fixture.put("folder/new", b"a file now")
-    laptop.sync()
-    assert laptop.read("folder/new") == b"a file now"
 
 
 def test_conflicting_ignore_files(fixture: Fixture) -> None:

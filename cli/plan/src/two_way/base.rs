@@ -25,9 +25,20 @@ pub struct LocalFile {
     pub is_conclusive: bool,
 }
 
+/// What an object becomes on this computer. The content of a symlink is its target.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ObjectKind {
+    File,
+    Symlink,
+    /// A symlink that must not be followed here, and so becomes a regular file. Listings have none:
+    /// the engine decides it for the planner's view.
+    ConfinedSymlink,
+}
+
 /// The current version of an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RemoteObject {
+    pub kind: ObjectKind,
     pub cid: Cid,
     pub size: u64,
     pub version: u64,
@@ -59,6 +70,9 @@ pub struct Base {
     /// as in the state of an older client. The ledger stores it in a record of its own.
     #[serde(skip)]
     pub version: u64,
+    /// Whether the local file is a symlink. The ledger stores this in a record of its own too.
+    #[serde(skip)]
+    pub is_symlink: bool,
 }
 
 /// How version 0.4 counted the deletions of a burst.
@@ -78,6 +92,10 @@ impl LocalFile {
 }
 
 impl RemoteObject {
+    pub const fn is_symlink(&self) -> bool {
+        matches!(self.kind, ObjectKind::Symlink)
+    }
+
     pub fn executable(&self) -> Option<bool> {
         self.mode.map(|mode| mode & 0o100 != 0)
     }
@@ -98,6 +116,7 @@ impl Base {
             executable,
             was_ignored: false,
             version: remote.version,
+            is_symlink: remote.is_symlink(),
         }
     }
 

@@ -4,7 +4,8 @@
 //! payload's SHA-256, and a payload of [`Record`]s in the encoding of `protocol_base::format`.
 //!
 //! The end of an intent for an impossible path carries other data. A path of `./` and a number gives
-//! the preceding record its [`Base::version`]. In older logs, a path of a NUL or a slash wraps a record in Base64.
+//! the preceding record its [`Base::version`], and `../symlink` sets [`Base::is_symlink`].
+//! In older logs, a path of a NUL or a slash wraps a record in Base64.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
@@ -26,6 +27,9 @@ pub const FRAME_RECORDS_MAX: usize = 1024;
 const FRAME_BYTES_MAX: usize = 16 << 20;
 const CHECKSUM_BYTES: usize = 8;
 const VERSION_MARK: &str = "./";
+/// It follows the version's mark, which a client without symlinks expects right after its record.
+const SYMLINK_MARK: &str = "../symlink";
+const SYMLINKS_FLAG_MARK: &str = "../symlinks";
 /// The most requests of unknown outcome to remember for one path.
 const REQUESTS_MAX: usize = 8;
 
@@ -87,6 +91,8 @@ pub enum Flag {
     ReadOnly,
     /// The sync itself has changed an ignore file.
     RemoteRules,
+    /// A client that syncs symlinks has scanned the folder. It is stored as a mark, which others skip.
+    Symlinks,
 }
 
 /// Where a file waits to be compared before it goes to the trash.
@@ -311,7 +317,13 @@ impl Record {
         if let Self::Origin(_, Some(origin)) = self {
             return Some(&mut origin.version);
         }
+        let has_version = !matches!(self, Self::Burst(..));
+        self.base_mut().filter(|_| has_version).map(|base| &mut base.version)
+    }
+
+    fn base_mut(&mut self) -> Option<&mut Base> {
         let (Self::File(_, Some(base))
+        | Self::Burst(_, Some(BurstFile { before: base, .. }))
         | Self::RemoteIntent(_, RemoteIntent { base: Some(base), .. })
         | Self::LocalIntent(
             _,
@@ -324,11 +336,14 @@ impl Record {
         else {
             return None;
         };
-        Some(&mut base.version)
+        Some(base)
     }
 
     fn from_stored(stored: Self) -> io::Result<Self> {
         let Self::LocalIntent(path, None) = &stored else { return Ok(stored) };
+        if path == SYMLINKS_FLAG_MARK {
+            return Ok(Self::Flag(Flag::Symlinks, true));
+        }
         let Some(text) = path.strip_prefix(['\0', '/']) else { return Ok(stored) };
         decode_state(&BASE64_STANDARD.decode(text).map_err(io::Error::other)?)
     }
@@ -343,8 +358,13 @@ pub fn frame(records: &[Record]) -> io::Result<Vec<u8>> {
     let mut stored = Vec::new();
     for mut record in records.iter().cloned() {
         let version = record.version_mut().copied().filter(|version| *version > 0);
+        let is_symlink = record.base_mut().is_some_and(|base| base.is_symlink);
+        if record == Record::Flag(Flag::Symlinks, true) {
+            record = Record::LocalIntent(SYMLINKS_FLAG_MARK.to_owned(), None);
+        }
         stored.push(record);
         stored.extend(version.map(|it| Record::LocalIntent(format!("{VERSION_MARK}{it}"), None)));
+        stored.extend(is_symlink.then(|| Record::LocalIntent(SYMLINK_MARK.to_owned(), None)));
     }
     let payload = encode("sync state", &stored, FRAME_BYTES_MAX).map_err(io::Error::other)?;
     let length = u32::try_from(payload.len()).map_err(io::Error::other)?.to_le_bytes();
@@ -359,6 +379,10 @@ fn decode_frame(payload: &[u8]) -> io::Result<Vec<Record>> {
             && let Some(version) = records.last_mut().and_then(Record::version_mut)
         {
             *version = number.parse().map_err(io::Error::other)?;
+        } else if matches!(&stored, Record::LocalIntent(path, None) if path == SYMLINK_MARK)
+            && let Some(base) = records.last_mut().and_then(Record::base_mut)
+        {
+            base.is_symlink = true;
         } else {
             records.push(Record::from_stored(stored)?);
         }

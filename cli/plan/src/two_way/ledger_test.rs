@@ -30,6 +30,7 @@ fn records() -> Vec<Record> {
         executable: true,
         was_ignored: false,
         version: 0,
+        is_symlink: false,
     };
     let old = Some(Displaced { path: "old".into(), expected: cid });
     let new = Some(Staged { path: "new".into(), base });
@@ -135,6 +136,18 @@ fn versions_are_stored_in_records_of_their_own() {
     assert_eq!(Vec::from_iter(replay(&bytes[..]).unwrap().ledger.snapshot())[2..5], records);
     let unversioned = replay(&[bytes, old].concat()[..]).unwrap().ledger;
     assert_eq!(unversioned.files["a/b"].version, 0);
+}
+
+#[test]
+fn a_symlink_is_marked_after_its_version() {
+    let Record::File(_, Some(base)) = records()[3] else { panic!("the fourth record is a base") };
+    let record = Record::File("a/b".into(), Some(Base { version: 12, is_symlink: true, ..base }));
+    let bytes = frame(std::slice::from_ref(&record)).unwrap();
+    assert!(bytes.ends_with(b"\x06\x04./12\x00\x06\x0a../symlink\x00"), "{bytes:?}");
+    assert!(replay(&bytes[..]).unwrap().ledger.snapshot().any(|it| it == record));
+    let bytes = frame(&[Record::Flag(Flag::Symlinks, true)]).unwrap();
+    assert!(bytes.ends_with(b"\x06\x0b../symlinks\x00"), "{bytes:?}");
+    assert_eq!(replay(&bytes[..]).unwrap().ledger.flags, [Flag::Symlinks].into());
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use protocol_base::fault_injection::{Bug, Bugs};
 use protocol_base::{Cid, Codec};
 
-use super::base::{Base, LocalFile, NEVER_SYNCED, RemoteObject};
+use super::base::{Base, LocalFile, NEVER_SYNCED, ObjectKind, RemoteObject};
 use crate::direction::{Direction, Presence, Target, Verdict};
 
 impl Target {
@@ -75,6 +75,8 @@ impl FolderAction {
 pub struct FileState {
     pub local: Option<LocalFile>,
     pub local_cid: Option<Cid>,
+    /// Whether the local file is a symlink.
+    pub is_symlink: bool,
     pub remote: Option<RemoteObject>,
     pub base: Option<Base>,
     /// Whether the bytes are equal although the CIDs differ.
@@ -140,6 +142,18 @@ impl FileState {
         }
     }
 
+    /// Returns the content that a copy to `target` reads, and whether it is a symlink's.
+    fn source_towards(&self, target: Target) -> Option<(Cid, bool)> {
+        Some((self.cid_towards(target)?, self.is_symlink_towards(target)))
+    }
+
+    pub(super) fn is_symlink_towards(&self, target: Target) -> bool {
+        match target {
+            Target::Local => self.remote.is_some_and(|remote| remote.is_symlink()),
+            Target::Remote => self.is_symlink,
+        }
+    }
+
     /// Returns the executable bit that both sides should have.
     pub fn executable(&self) -> bool {
         let old = self.base.is_some_and(|base| base.executable);
@@ -167,23 +181,22 @@ impl FileState {
         Some(Base::new(self.local?, self.local_cid?, &self.remote?, self.executable()))
     }
 
-    fn is_edited_locally(&self) -> bool {
-        self.base.is_none_or(|base| Some(base.local_cid) != self.local_cid)
-    }
-
-    fn is_edited_remotely(&self) -> bool {
-        self.base.is_none_or(|base| Some(base.remote_cid) != self.cid_towards(Target::Local))
+    fn is_edited(&self, side: Target) -> bool {
+        self.base.is_none_or(|base| {
+            Some((base.cid(side), base.is_symlink)) != self.source_towards(side.other())
+        })
     }
 
     fn has_equal_content(&self) -> bool {
-        self.local_cid == self.cid_towards(Target::Local) || self.is_equal == Some(true)
+        self.source_towards(Target::Remote) == self.source_towards(Target::Local)
+            || self.is_equal == Some(true)
     }
 
     /// Whether one side lacks the file or may have other content.
     pub fn differs(&self) -> bool {
         self.local.is_some() != self.remote.is_some()
             || (!self.has_equal_content()
-                && (self.is_edited_locally() || self.is_edited_remotely()))
+                && (self.is_edited(Target::Local) || self.is_edited(Target::Remote)))
     }
 
     /// Whether this side has created, edited or deleted the file, and the other has not done the same.
@@ -191,12 +204,14 @@ impl FileState {
         let base = self
             .base
             .filter(|it| !it.was_ignored || (self.local.is_some() && self.remote.is_some()));
-        self.differs() && base.map(|base| base.cid(side)) != self.cid_towards(side.other())
+        self.differs()
+            && base.map(|base| (base.cid(side), base.is_symlink))
+                != self.source_towards(side.other())
     }
 
     /// Returns a base by which `side` is unchanged, so that it follows the other side.
     pub fn base_that_overrules(&self, side: Target) -> Option<Base> {
-        let cid = self.cid_towards(side.other())?;
+        let (cid, is_symlink) = self.source_towards(side.other())?;
         let (local, remote_modified, executable) = match side {
             Target::Local => (self.local?, NEVER_SYNCED, self.local?.executable),
             Target::Remote => {
@@ -212,6 +227,7 @@ impl FileState {
             executable,
             was_ignored: false,
             version: self.remote.filter(|_| side == Target::Remote).map_or(0, |it| it.version),
+            is_symlink,
         })
     }
 
@@ -222,8 +238,10 @@ impl FileState {
             return false;
         };
         self.is_equal.is_none()
-            && self.is_edited_locally()
-            && self.is_edited_remotely()
+            && self.is_edited(Target::Local)
+            && self.is_edited(Target::Remote)
+            && !self.is_symlink
+            && !remote.is_symlink()
             && local.size == remote.size
             && cid != remote.cid
             && [cid, remote.cid].iter().any(|cid| cid.codec() != Codec::Raw)
@@ -239,12 +257,14 @@ impl FileState {
             self.base.filter(|base| !base.was_ignored && base.executable == self.executable());
         let local_changed = self.local.map(|local| {
             let keeps_labels = deletable.is_some_and(|base| local.modified == base.local.modified);
-            self.is_edited_locally() || (self.remote.is_none() && !keeps_labels)
+            self.is_edited(Target::Local) || (self.remote.is_none() && !keeps_labels)
         });
         let remote_changed = self.remote.map(|remote| match self.local {
-            Some(_) => self.is_edited_remotely(),
-            None => !deletable
-                .is_some_and(|it| it.describes(&remote) || bugs.has(Bug::DeletionBeatsEdit)),
+            Some(_) => self.is_edited(Target::Remote),
+            None => !deletable.is_some_and(|it| {
+                (it.describes(&remote) && !self.is_edited(Target::Remote))
+                    || bugs.has(Bug::DeletionBeatsEdit)
+            }),
         });
         let [local, remote] = [local_changed, remote_changed].map(|changed| match changed {
             None => Presence::Absent,
@@ -268,12 +288,16 @@ impl FileState {
         remote: RemoteObject,
     ) -> Option<FileAction> {
         let executable = self.executable();
-        if remote.is_lost {
+        // A symlink has no labels that sync. The file of a confined one must not replace it.
+        let has_labels = remote.kind == ObjectKind::File;
+        if remote.is_lost && remote.kind != ObjectKind::ConfinedSymlink {
             Some(FileAction::Copy(Target::Remote))
-        } else if self.time_to_pull().is_some() || local.executable == Some(!executable) {
+        } else if has_labels
+            && (self.time_to_pull().is_some() || local.executable == Some(!executable))
+        {
             Some(FileAction::Relabel(Target::Local))
-        } else if self.time_to_push().is_some()
-            || remote.executable().unwrap_or(false) != executable
+        } else if has_labels
+            && (self.time_to_push().is_some() || remote.executable().unwrap_or(false) != executable)
         {
             Some(FileAction::Relabel(Target::Remote))
         } else {

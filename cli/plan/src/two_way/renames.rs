@@ -132,7 +132,9 @@ impl<'a> Draft<'a> {
         synced_folders: &BTreeSet<u64>,
     ) -> bool {
         let (old, new) = (&self.view.files[from], &self.view.files[path]);
-        let Some(base) = old.base else { return false };
+        // A symlink that is confined under its new name must not arrive there as a link.
+        let base = old.base.filter(|base| base.is_symlink == new.is_symlink_towards(target));
+        let Some(base) = base else { return false };
         // The old content would be readable at the new name until the edit follows.
         let is_edited = new.local_cid.is_some_and(|cid| cid != base.local_cid);
         if is_edited && self.view.may_gain_readers(from, path, synced_folders) {

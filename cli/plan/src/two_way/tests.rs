@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use cli_base::platform::names::Folding;
 use protocol_base::{Cid, Codec};
 
-use super::base::{Base, LocalFile, RemoteObject};
+use super::base::{Base, LocalFile, ObjectKind, RemoteObject};
 use super::groups::Group;
 use super::ledger::{Ledger, Record};
 use super::{FileAction, FileState, FolderAction, FolderState, Reason, Target, View};
@@ -24,6 +24,7 @@ fn file(contents: [&str; 3]) -> FileState {
             is_conclusive: true,
         };
         let object = RemoteObject {
+            kind: ObjectKind::File,
             cid,
             size,
             version: 1,
@@ -70,6 +71,29 @@ fn each_side_is_compared_with_the_base() {
         (["y", "-", "z"], FileAction::SetAside(Target::Local)),
     ] {
         assert_eq!(actions(&view(&[("a", contents)])), [expected], "{contents:?}");
+    }
+}
+
+#[test]
+fn a_new_kind_is_an_edit_but_the_file_of_a_confined_symlink_is_none() {
+    use ObjectKind::{ConfinedSymlink, File, Symlink};
+    // Whether the local file is a symlink, whether it was one, and the object's kind.
+    for (local, was_symlink, kind, expected) in [
+        (Some(true), false, File, Some(FileAction::Copy(Target::Remote))),
+        (Some(false), true, Symlink, Some(FileAction::Copy(Target::Remote))),
+        (Some(false), false, Symlink, Some(FileAction::Copy(Target::Local))),
+        (Some(true), true, ConfinedSymlink, Some(FileAction::Copy(Target::Local))),
+        (Some(false), false, ConfinedSymlink, None),
+        (Some(true), true, Symlink, None),
+        (None, false, Symlink, Some(FileAction::Copy(Target::Local))),
+        (None, true, Symlink, Some(FileAction::Delete(Target::Remote))),
+    ] {
+        let mut view = view(&[("a", [if local.is_some() { "x" } else { "-" }, "x", "x"])]);
+        let file = view.files.get_mut("a").unwrap();
+        file.is_symlink = local == Some(true);
+        file.base.as_mut().unwrap().is_symlink = was_symlink;
+        file.remote.as_mut().unwrap().kind = kind;
+        assert_eq!(actions(&view), Vec::from_iter(expected), "{local:?} {was_symlink} {kind:?}");
     }
 }
 

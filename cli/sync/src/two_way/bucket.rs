@@ -16,7 +16,7 @@ use cli_client::metadata::read_object;
 use cli_client::moves;
 use cli_client::origin::Origin;
 use cli_client::request::{ApiRequest, Preconditions};
-use cli_plan::two_way::base::RemoteObject;
+use cli_plan::two_way::base::{ObjectKind, RemoteObject};
 use cli_plan::two_way::late_edits::{self, LateEdit};
 use cli_plan::two_way::{Target, git_index};
 use cli_transfer::download::fetch::{Fetch, FetchError};
@@ -34,10 +34,11 @@ use protocol_base::{Cid, Codec, Fault, Kind};
 use reqwest::Method;
 
 use super::directory::{Directory, resolve, with_executable};
-use super::ignore_files::{self, IgnoreFiles};
-use super::listing::{LiveListing, SEAL_ENTRY, SYMLINK};
+use super::ignore_files::{self, IgnoreFiles, is_absence};
+use super::listing::{LiveListing, SEAL_ENTRY};
 use super::privacy::{OTHERS_BITS, Privacy, is_in_private_folder, is_private};
 use super::sides::{Download, Refreshed, RemoteListing, RemoteSide, Upload, changed};
+use super::symlinks::Symlinks;
 use super::versions;
 use crate::local::{NANOS_PER_SECOND, local_file};
 use crate::remote::{Side, compare, deletion, replacing};
@@ -59,6 +60,7 @@ pub(super) struct Bucket<'a> {
     /// The old and new prefix of each renamed folder whose shares have not followed it yet.
     pub(super) folder_moves: RefCell<BTreeMap<String, String>>,
     pub(super) progress: Progress,
+    pub(super) symlinks: Symlinks,
     room: Rc<Room>,
     ignore_files: Rc<RefCell<IgnoreFiles>>,
     above_read_at: Cell<Option<Instant>>,
@@ -69,7 +71,7 @@ pub(super) struct Bucket<'a> {
     was_full: Cell<bool>,
 }
 
-fn attributes(mode: Option<u32>, executable: bool, modified: i64) -> FileAttributes {
+pub(super) fn attributes(mode: Option<u32>, executable: bool, modified: i64) -> FileAttributes {
     let mode = with_executable(mode.unwrap_or(DEFAULT_MODE), executable);
     FileAttributes::of_stat(
         mode,
@@ -86,6 +88,7 @@ impl<'a> Bucket<'a> {
     pub(super) fn new(
         side: Side<'a>,
         local: &Directory<'_>,
+        symlinks: Symlinks,
         is_dry_run: bool,
         progress: Progress,
     ) -> Self {
@@ -95,6 +98,7 @@ impl<'a> Bucket<'a> {
             listing: LiveListing::new(side, is_dry_run),
             folder_moves: RefCell::default(),
             progress,
+            symlinks,
             room: Rc::clone(&local.room),
             ignore_files: Rc::clone(&local.ignore_files),
             above_read_at: Cell::default(),
@@ -118,6 +122,10 @@ impl<'a> Bucket<'a> {
             }
             return self.marker(key)?.parameter("metadata", "mode=700").execute(endpoints).await;
         };
+        // The file of a confined symlink has no mode to store.
+        if object.kind != ObjectKind::File {
+            return Ok(());
+        }
         let mode = object.mode.unwrap_or(local_mode) & 0o700;
         let attributes = FileAttributes::default().with_mode(Some(mode));
         let name = folder.name(key)?;
@@ -189,7 +197,7 @@ impl<'a> Bucket<'a> {
     }
 
     /// Returns the conditions for replacing `version`, or for creating the object.
-    async fn conditions(
+    pub(super) async fn conditions(
         &self,
         path: &str,
         version: Option<u64>,
@@ -331,6 +339,14 @@ impl RemoteSide for Bucket<'_> {
         Box::pin(versions::find_outdated(self, files)).await
     }
 
+    async fn symlink_refusal(
+        &self,
+        path: &str,
+        object: &RemoteObject,
+    ) -> Result<Option<String>, Fault> {
+        Box::pin(self.judge_symlink(path, object)).await
+    }
+
     async fn judge_edit(&self, origin: &late_edits::Origin, path: &str) -> Result<LateEdit, Fault> {
         Ok(Box::pin(versions::judge_edit(self.side, origin, path)).await?.0)
     }
@@ -384,6 +400,9 @@ impl RemoteSide for Bucket<'_> {
     }
 
     async fn upload(&self, upload: Upload<'_>) -> Result<(Cid, u64), Fault> {
+        if upload.is_symlink {
+            return Box::pin(self.upload_symlink(upload)).await;
+        }
         let Side { endpoints, folder } = self.side;
         let Upload { path, local, executable, replaces, basis, .. } = upload;
         let name = folder.name(path)?;
@@ -455,6 +474,16 @@ impl RemoteSide for Bucket<'_> {
         let Side { endpoints, folder } = self.side;
         let claim = self.room.claim(endpoints, folder, &staged, download.object.size);
         let _claim = claim.await.map_err(explain)?;
+        // An interrupted download may have left a file of the other kind.
+        if download.object.is_symlink() || staged.is_symlink() {
+            fs::remove_file(&staged)
+                .or_else(|it| if is_absence(&it) { Ok(()) } else { Err(failed(it)) })?;
+        }
+        if download.object.is_symlink() {
+            let target = self.target_of(download.path, &download.object).await.map_err(explain)?;
+            self.progress.add(download.object.size);
+            return platform::create_symlink(&target, &staged).map_err(failed);
+        }
         let file = File::options()
             .read(true)
             .write(true)
@@ -538,23 +567,10 @@ impl RemoteSide for Bucket<'_> {
             self.rename(&from, version, &to, None).await
         };
         // Moving the marker pauses the recipients' syncs. If that is refused, the round deletes it.
-        let unless_refused = |result: Result<(), Fault>| match result {
+        match moved.await {
             Err(fault) if is_transient(&fault) => Err(fault),
             Ok(()) | Err(_) => Ok(()),
-        };
-        unless_refused(moved.await)?;
-        // A skipped symlink has no local file whose move would take it along.
-        let links = Vec::from_iter(
-            self.listing()
-                .range(from.clone()..)
-                .take_while(|it| it.0.starts_with(&from))
-                .filter(|it| it.1.obstacle == Some(SYMLINK))
-                .map(|(key, link)| (key.clone(), link.version)),
-        );
-        for (key, version) in links {
-            unless_refused(self.rename(&key, version, &key.replacen(&from, &to, 1), None).await)?;
         }
-        Ok(())
     }
 
     async fn delete(&self, key: &str, version: u64) -> Result<(), Fault> {

@@ -20,12 +20,13 @@ use cli_plan::two_way::ledger::{Ledger, Record};
 use cli_transfer::filter::Filter;
 use cli_transfer::room::Room;
 use cli_transfer::scope::Scope;
+use cli_transfer::symlink::local_target;
 use cli_transfer::trash::Trash;
 use cli_transfer::upload::source::Source;
 use cli_transfer::{blocking, cache};
 use futures::stream::{self, StreamExt, TryStreamExt};
 use protocol_base::dag::Root;
-use protocol_base::{Cid, Fault, Kind};
+use protocol_base::{Cid, Codec, Fault, Kind};
 
 use super::conflict;
 use super::ignore_files::{IgnoreFiles, is_absence};
@@ -77,8 +78,18 @@ fn hash_files(
     paths: &[String],
     has_modes: bool,
 ) -> Vec<Result<(LocalFile, Cid), Fault>> {
-    let sources = paths.iter().map(|path| Source::file(&resolve(root, path)?)).collect();
-    hash_opened(root, paths, sources, has_modes)
+    let links = Vec::from_iter(paths.iter().map(|path| hash_symlink(root, path)));
+    let files = paths.iter().zip(&links).filter(|(_, link)| link.is_none());
+    let files = Vec::from_iter(files.map(|(path, _)| path.clone()));
+    let sources = files.iter().map(|path| Source::file(&resolve(root, path)?)).collect();
+    let mut hashed = hash_opened(root, &files, sources, has_modes).into_iter();
+    links.into_iter().filter_map(|link| link.map(Ok).or_else(|| hashed.next())).collect()
+}
+
+fn hash_symlink(root: &Path, path: &str) -> Option<(LocalFile, Cid)> {
+    let path = resolve(root, path).ok()?;
+    let metadata = path.symlink_metadata().ok().filter(Metadata::is_symlink)?;
+    Some((local_file(&metadata, false), Cid::of(Codec::Raw, &local_target(&path).ok()?)))
 }
 
 fn hash_opened(
@@ -258,8 +269,8 @@ impl LocalSide for Directory<'_> {
     fn stat(&self, path: &str) -> Result<Option<LocalFile>, Fault> {
         Ok(self
             .metadata(path)?
-            .filter(Metadata::is_file)
-            .map(|it| local_file(&it, self.abilities.has_modes)))
+            .filter(|it| it.is_file() || it.is_symlink())
+            .map(|it| local_file(&it, self.abilities.has_modes && it.is_file())))
     }
 
     fn exists(&self, path: &str) -> Result<bool, Fault> {
@@ -319,6 +330,9 @@ impl LocalSide for Directory<'_> {
     }
 
     fn relabel(&self, path: &str, modified: Option<i64>, executable: bool) -> Result<(), Fault> {
+        if self.root.join(path).is_symlink() {
+            return Err(changed(path));
+        }
         let apply = |file: File| {
             if let Some(mode) =
                 FileFacts::of(&file.metadata()?).mode.filter(|_| self.abilities.has_modes)
@@ -420,9 +434,7 @@ fn flush(root: &Path, paths: &[String]) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use protocol_base::Codec;
-
-    use super::{Cid, Source, fs, hash_opened};
+    use super::{Cid, Codec, Source, fs, hash_opened};
 
     #[test]
     fn a_file_that_is_saved_during_its_batch_is_hashed_again() {

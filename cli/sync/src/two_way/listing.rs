@@ -10,12 +10,12 @@ use cli_client::changes::{Feed, FeedEvent};
 use cli_client::metadata::{cid_of, read_bucket};
 use cli_client::request::millis;
 use cli_plan::one_way::Uncopyable;
-use cli_plan::two_way::base::RemoteObject;
+use cli_plan::two_way::base::{ObjectKind, RemoteObject};
 use cli_transfer::filter::Filter;
 use cli_transfer::scan::{LISTING_ENTRIES_MAX, too_large};
 use cli_transfer::symlink;
 use protocol_api::{FileAttributes, Object, ObjectChange};
-use protocol_base::{Fault, Kind};
+use protocol_base::{Codec, Fault, Kind};
 use protocol_metadata::metadata::DIRECTORY_TYPE;
 
 use super::sides::{Continuity, Refreshed, RemoteListing};
@@ -24,8 +24,6 @@ use crate::remote::{Follower, Side, unreadable};
 
 /// The user metadata that holds [`RemoteObject::seal`], in hexadecimal.
 pub(super) const SEAL_ENTRY: &str = "shoal-seal";
-/// The [`RemoteObject::obstacle`] of a symlink, which is skipped like a local one.
-pub(super) const SYMLINK: &str = "it is a symlink in the remote folder";
 /// A deletion is often noticed days later, so a first sync warns of a shorter period.
 const SHORT_TRASH_PERIOD: Duration = Duration::from_hours(7 * 24);
 /// How often one refresh lists the folder again, if the feed cannot keep up.
@@ -245,19 +243,21 @@ pub(super) fn object_of(name: &Name, object: &Object) -> Result<Box<RemoteObject
         .customer_key
         .then_some(Uncopyable::CustomerKey)
         .or(is_tree.then_some(Uncopyable::Tree));
+    let cid = cid_of(name, object)?;
+    // A target is read as one block.
+    let is_symlink = symlink::is_symlink(object) && cid.codec() == Codec::Raw;
     Ok(Box::new(RemoteObject {
-        cid: cid_of(name, object)?,
+        kind: if is_symlink { ObjectKind::Symlink } else { ObjectKind::File },
+        cid,
         size: object.size,
         version: version.ok_or_else(|| {
             Fault::new(Kind::Internal, format!("invalid response for {name}: it has no version"))
         })?,
         modified: stored.mtime().map(to_nanos),
         written: parse_time(&object.modified).unwrap_or_default(),
-        mode: stored.mode(),
+        mode: stored.mode().filter(|_| !is_symlink),
         is_lost: false,
         seal: object.metadata.get(SEAL_ENTRY).and_then(|it| u64::from_str_radix(it, 16).ok()),
-        obstacle: obstacle
-            .map(Uncopyable::describe)
-            .or(symlink::is_symlink(object).then_some(SYMLINK)),
+        obstacle: obstacle.map(Uncopyable::describe),
     }))
 }

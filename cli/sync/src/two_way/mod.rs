@@ -22,6 +22,7 @@ mod scan;
 mod session;
 mod sides;
 pub mod status;
+mod symlinks;
 mod versions;
 mod waiting;
 

@@ -73,8 +73,10 @@ impl Monitor {
     ) {
         let agenda = session.engine.agenda.borrow();
         let mut status = self.status.borrow_mut();
-        let (skipped, errors): (Vec<_>, Vec<_>) =
-            agenda.omissions.iter().partition(|(_, why)| matches!(why, Omission::Skipped(_)));
+        let (skipped, errors): (Vec<_>, Vec<_>) = agenda
+            .omissions
+            .iter()
+            .partition(|(_, why)| matches!(why, Omission::Skipped(_) | Omission::Confined(_)));
         status.error_count = (errors.len() + agenda.failures.len()) as u64;
         let failures = agenda.failures.values().map(|fault| fault.detail.clone());
         status.errors = failures
@@ -207,6 +209,9 @@ fn describe(path: &str, why: &Omission) -> String {
     match why {
         Omission::Skipped(reason) => format!("{path}: {reason}"),
         Omission::Unwritable(reason) => format!("{path}: {reason}"),
+        Omission::Confined(reason) => {
+            format!("{path}: this symlink is a regular file here, because {reason}")
+        }
         Omission::Unreadable(fault) => fault.detail.clone(),
         Omission::ReadOnly => {
             format!("{path}: the share is read-only, so this change stays on this computer")
@@ -264,6 +269,7 @@ pub(super) fn report_problems(
     for (path, why) in agenda.omissions.iter().filter(|(path, _)| !reported.contains(*path)) {
         match why {
             Omission::Skipped(reason) => report.skip(path, reason),
+            Omission::Confined(_) => report.warn(&describe(path, why)),
             Omission::Unwritable(reason) => report
                 .omit(path.clone(), &format!("{reason}; rename it with `shoal mv`, or ignore it")),
             Omission::Unreadable(fault) => report.fail(fault.clone()),

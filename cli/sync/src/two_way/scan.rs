@@ -12,8 +12,10 @@ use cli_transfer::scan::{Found, Walker};
 use cli_transfer::scope::Scope;
 use protocol_base::{Fault, Kind};
 
+use super::ignore_files::is_absence;
 use super::privacy::is_private;
 use super::sides::{LocalEntry, LocalListing};
+use super::symlinks::unsupported;
 use crate::local::{identity, local_file};
 
 /// What a file system can store and tell apart.
@@ -76,12 +78,16 @@ impl Scanner {
                 let id = metadata.as_ref().and_then(identity);
                 listing.private.extend(metadata.filter(is_closed).map(|_| format!("{key}/")));
                 listing.folder_ids.extend(id.map(|id| (key.clone(), id)));
-                LocalEntry::Folder { is_empty }
+                LocalEntry::Folder { is_empty: is_empty && !self.has_symlink(&key) }
             }
             Found::Excluded => LocalEntry::Ignored {
                 is_folder: self.root.join(&key).symlink_metadata().is_ok_and(|it| it.is_dir()),
             },
-            Found::Symlink => LocalEntry::Skipped("it is a symlink"),
+            Found::Symlink => {
+                let Some(entry) = self.describe_symlink(&key) else { return };
+                listing.symlinks.insert(key.clone());
+                entry
+            }
             Found::Skipped(reason) => LocalEntry::Skipped(reason),
             Found::Unreadable(fault) => LocalEntry::Unreadable(Box::new(fault)),
             Found::InvalidName(path) => {
@@ -89,6 +95,31 @@ impl Scanner {
             }
         };
         listing.entries.insert(key, entry);
+    }
+
+    /// Returns `None` if the symlink has vanished.
+    fn describe_symlink(&self, key: &str) -> Option<LocalEntry> {
+        if let Some(reason) = unsupported(key) {
+            return Some(LocalEntry::Skipped(reason));
+        }
+        let path = self.root.join(key);
+        Some(match path.symlink_metadata() {
+            Ok(found) if found.is_symlink() => LocalEntry::File(local_file(&found, false)),
+            Ok(_) => LocalEntry::Skipped("it was replaced during the scan"),
+            Err(error) if is_absence(&error) => return None,
+            Err(error) => LocalEntry::Unreadable(Box::new(io_fault("cannot read", &path, &error))),
+        })
+    }
+
+    /// Whether a directory holds a symlink that syncs. If it passed for empty, a round would take the
+    /// links outside its scope for deleted.
+    fn has_symlink(&self, directory: &str) -> bool {
+        self.root.join(directory).read_dir().into_iter().flatten().flatten().any(|entry| {
+            let key = format!("{directory}/{}", entry.file_name().to_string_lossy());
+            entry.file_type().is_ok_and(|it| it.is_symlink())
+                && unsupported(&key).is_none()
+                && !self.rules.ignores(&key, false)
+        })
     }
 }
 

@@ -25,6 +25,7 @@ use super::journal::{self, Journal};
 use super::monitor::{Monitor, held_deletions};
 use super::sides::{RemoteSide, STAGING};
 use super::status::{self, REMOVED_FILE};
+use super::symlinks::Symlinks;
 use super::{TwoWay, privacy};
 use crate::remote::Side;
 
@@ -75,8 +76,14 @@ impl<'a> TwoWay<'a> {
         };
         let is_dry_run = journal.is_none();
         let local = Directory::new(self.directory, journal, self.filter);
-        let remote =
-            Bucket::new(side, &local, is_dry_run, progress.unwrap_or_else(Progress::hidden));
+        let symlinks = Symlinks::new(ledger.revision.id.clone());
+        let remote = Bucket::new(
+            side,
+            &local,
+            symlinks,
+            is_dry_run,
+            progress.unwrap_or_else(Progress::hidden),
+        );
         Engine::new(local, remote, ledger, settings)
     }
 }

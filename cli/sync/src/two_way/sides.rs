@@ -34,6 +34,8 @@ pub(super) enum LocalEntry {
 pub(super) struct LocalListing {
     /// The entries in the scope and above it.
     pub(super) entries: BTreeMap<String, LocalEntry>,
+    /// Those of the files that are symlinks.
+    pub(super) symlinks: BTreeSet<String>,
     /// What identifies each listed directory across renames, if the file system can.
     pub(super) folder_ids: BTreeMap<String, u64>,
     /// The listed files, and directories as `DIR/`, that only their owner may use.
@@ -57,12 +59,12 @@ pub(super) trait LocalSide {
     /// Returns each file's CID, and its metadata while it had that content.
     async fn hash(&self, paths: &[String]) -> Result<Vec<Result<(LocalFile, Cid), Fault>>, Fault>;
 
-    /// Returns `None` unless the path is a regular file.
+    /// Returns `None` unless the path is a regular file or a symlink.
     fn stat(&self, path: &str) -> Result<Option<LocalFile>, Fault>;
 
     fn exists(&self, path: &str) -> Result<bool, Fault>;
 
-    /// Returns whether a regular file has exactly this path. On a file system that folds names,
+    /// Returns whether a file has exactly this path. On a file system that folds names,
     /// [`Self::stat`] also finds a file whose name has changed only in case.
     fn has_file(&self, path: &str) -> Result<bool, Fault> {
         Ok(self.stat(path)?.is_some())
@@ -136,6 +138,7 @@ pub(super) struct Upload<'a> {
     /// The file's metadata while it had that content.
     pub(super) local: LocalFile,
     pub(super) executable: bool,
+    pub(super) is_symlink: bool,
     /// The upload fails unless this is the current version.
     pub(super) replaces: Option<RemoteObject>,
     /// The upload fails if this late edit would gain readers.
@@ -183,6 +186,13 @@ pub(super) trait RemoteSide {
 
     /// Returns those of the paths that had this content earlier, before an edit, deletion or move.
     async fn had_content(&self, files: &BTreeMap<String, Cid>) -> Result<BTreeSet<String>, Fault>;
+
+    /// Says why the stored symlink at `path` must become a regular file here, if it must.
+    async fn symlink_refusal(
+        &self,
+        path: &str,
+        object: &RemoteObject,
+    ) -> Result<Option<String>, Fault>;
 
     /// Judges the late edit at `path`.
     async fn judge_edit(&self, origin: &Origin, path: &str) -> Result<LateEdit, Fault>;

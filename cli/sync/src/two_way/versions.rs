@@ -40,7 +40,9 @@ pub(super) async fn find_outdated(
     let (own, mut others): (BTreeSet<_>, BTreeSet<_>) =
         keys.into_iter().partition(|key| files.contains_key(key));
     let may_be_renamed = own.len() < files.len();
-    others.retain(|key| may_be_renamed && !key.ends_with('/') && !bucket.root.join(key).exists());
+    others.retain(|key| {
+        may_be_renamed && !key.ends_with('/') && bucket.root.join(key).symlink_metadata().is_err()
+    });
     // A move leaves nothing at the old name, so the content and its time must identify the file.
     let current = |key: &String| bucket.listing.objects().get(key).map(|it| (it.cid, it.modified));
     let mut elsewhere: BTreeSet<(Cid, Option<i64>)> = others.iter().filter_map(current).collect();
@@ -63,7 +65,7 @@ pub(super) async fn find_outdated(
     }
     let was_renamed = |(path, cid): &(&String, &Cid)| {
         !elsewhere.is_empty()
-            && bucket.root.join(path).metadata().is_ok_and(|found| {
+            && bucket.root.join(path).symlink_metadata().is_ok_and(|found| {
                 elsewhere.contains(&(**cid, Some(local_file(&found, false).modified)))
                     || (found.len() > 0 && elsewhere.contains(&(**cid, None)))
             })

@@ -64,6 +64,8 @@ pub(crate) enum Event {
 pub(crate) enum Omission {
     /// A local entry of a kind that does not sync.
     Skipped(&'static str),
+    /// A stored symlink that is a regular file here, and why.
+    Confined(String),
     /// An object that cannot become a file here.
     Unwritable(String),
     Unreadable(Fault),

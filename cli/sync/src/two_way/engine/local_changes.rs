@@ -82,7 +82,11 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
     pub(super) async fn prepare(&self, task: &FileTask) -> Result<LocalIntent, Fault> {
         if let FileAction::Move { from, base, .. } = &task.action {
             return Ok(match base {
-                Some(base) => LocalIntent::Move { from: from.clone(), base: **base },
+                Some(base) => {
+                    // Without its version, a symlink is judged again under its new name.
+                    let version = if base.is_symlink { 0 } else { base.version };
+                    LocalIntent::Move { from: from.clone(), base: Base { version, ..**base } }
+                }
                 // A new file moves with its directory, which leaves nothing to complete.
                 None => LocalIntent::Replace { old: None, new: None },
             });
@@ -116,11 +120,10 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         let has_old = state.local.is_some() || state.seal.is_some();
         let seed = task.similar.as_deref().or(has_old.then_some(path.as_str()));
         self.remote.download(Download { path, object, staged: &staged, seed }).await?;
-        self.local.relabel(
-            &staged,
-            Some(object.modified.unwrap_or(object.written)),
-            state.executable(),
-        )?;
+        if !object.is_symlink() {
+            let modified = object.modified.unwrap_or(object.written);
+            self.local.relabel(&staged, Some(modified), state.executable())?;
+        }
         let hashed = if object.cid.codec() == Codec::Raw && object.size <= u64::from(CHUNK_BYTES) {
             self.local.stat(&staged)?.map(|file| (file, object.cid))
         } else {

@@ -8,6 +8,7 @@
 //! - Without a base, both sides are merged and nothing is deleted.
 //! - An ignored, skipped or unreadable path is never a deletion.
 //! - The listing of a shared folder counts only if the share is still in place after it.
+//! - Nothing is written through a symlink, and a stored one is judged for each path that it gets here.
 //! - A file that is open for writing keeps its name.
 //! - A group changes locally as a whole, and only to a set that one writer has stored.
 //! - Nothing is written under a reused name until the shares of the old item have moved or ended.
@@ -25,6 +26,7 @@ mod late_edits;
 mod local_changes;
 mod observe;
 mod remote_changes;
+mod symlinks;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -245,6 +247,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         } else {
             Record::Flag(Flag::Merging, false)
         });
+        records.push(Record::Flag(Flag::Symlinks, true));
         self.commit(records)
     }
 

@@ -18,7 +18,6 @@ use protocol_base::Fault;
 use protocol_base::fault_injection::Bug;
 
 use super::{Engine, IsUnsettled, Omission};
-use crate::two_way::listing::SYMLINK;
 use crate::two_way::sides::{LocalEntry, LocalListing, LocalSide, RemoteSide, changed};
 
 /// The most hash results to hold at once.
@@ -53,6 +52,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         for batch in view.unhashed().chunks(HASHED_FILES_MAX) {
             self.hash(&mut view, batch).await?;
         }
+        Box::pin(self.confine_symlinks(&mut view)).await?;
         self.compare(&mut view).await?;
         if !is_preliminary && self.has_flag(Flag::Merging) {
             self.find_outdated(&view).await?;
@@ -102,6 +102,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                 continue;
             }
             let Some(mut scope) = scope else {
+                self.adopt_symlinks(&local)?;
                 return self.adopt_rules(&local).map(|()| (None, local));
             };
             widen(&mut scope, &local);
@@ -317,11 +318,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                 check_path(System::CURRENT, marked.unwrap_or(key)).err().or(object.obstacle);
             folders.extend(parents(key));
             if let Some(reason) = obstacle {
-                let omission = match object.obstacle {
-                    Some(SYMLINK) => Omission::Skipped(SYMLINK),
-                    _ => Omission::Unwritable(reason.to_owned()),
-                };
-                agenda.omissions.insert(key.to_owned(), omission);
+                agenda.omissions.insert(key.to_owned(), Omission::Unwritable(reason.to_owned()));
                 pinned.extend(parents(key));
                 opaque.insert(key);
             } else if marked.is_none() {
@@ -366,12 +363,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                     && rules.ignores_key(path))
         };
         for path in files.extract_if(.., is_ignored).filter(|it| !agenda.in_flight.contains(*it)) {
-            // Earlier clients wrote a symlink as a plain file. That file keeps its base, or it would
-            // be uploaded as a new one once the symlink is deleted.
-            let link = remote.get(path).filter(|it| it.obstacle == Some(SYMLINK));
-            let is_link_copy = |base: &Base| link.is_some_and(|link| base.describes(link));
-            if let Some(base) = ledger.base(path).filter(|it| !it.was_ignored && !is_link_copy(it))
-            {
+            if let Some(base) = ledger.base(path).filter(|it| !it.was_ignored) {
                 ignored
                     .push(Record::File(path.to_owned(), Some(Base { was_ignored: true, ..base })));
             }
@@ -379,7 +371,10 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         self.find_groups(&mut view, &files, entries);
         let mut hashes = self.hashes.borrow_mut();
         for path in files {
-            let base = ledger.base(path);
+            let is_symlink = local.symlinks.contains(path);
+            // A link that replaced a file while links were skipped conflicts with it, so both are kept.
+            let base =
+                ledger.base(path).filter(|it| !(it.was_ignored && is_symlink && !it.is_symlink));
             let local = if let Some(LocalEntry::File(file)) = entries.get(path) {
                 Some(*file)
             } else {
@@ -393,6 +388,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                 local_cid: local
                     .and_then(|now| cached_hashes.find(|(then, _)| then.vouches_for(&now)))
                     .map(|(_, cid)| cid),
+                is_symlink,
                 remote: remote.get(path).map(|object| **object),
                 base,
                 refuses_move: agenda.refused_moves.contains(path),
@@ -477,7 +473,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         Ok(())
     }
 
-    fn postpone(&self, path: String, state: &mut FileState, fault: Fault) {
+    pub(super) fn postpone(&self, path: String, state: &mut FileState, fault: Fault) {
         state.is_paused = true;
         let mut agenda = self.agenda.borrow_mut();
         agenda.fail(&path, fault);

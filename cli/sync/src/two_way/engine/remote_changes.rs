@@ -104,6 +104,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                 seal: state.seal,
                 local: base.local,
                 executable: state.executable(),
+                is_symlink: state.is_symlink,
                 origin: origin.as_ref(),
                 replaces: state.remote,
                 basis: basis.filter(|(_, object)| !object.is_lost && object.obstacle.is_none()),
@@ -162,6 +163,8 @@ fn intent(task: &FileTask) -> RemoteIntent {
         executable: local.executable.unwrap_or(task.state.executable()),
         was_ignored: false,
         version: relabelled.map_or(0, |object| object.version),
+        is_symlink: task.state.is_symlink,
     });
-    RemoteIntent { base, moved_from: None, executable: Some(task.state.executable()) }
+    let executable = (!task.state.is_symlink).then(|| task.state.executable());
+    RemoteIntent { base, moved_from: None, executable }
 }

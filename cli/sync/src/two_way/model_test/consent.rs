@@ -1,6 +1,7 @@
 //! Histories in which a change must not travel: old deletions, bursts and files that were ignored.
 
 use cli_plan::two_way::ignore::IGNORE_FILE;
+use cli_plan::two_way::ledger::Flag;
 use cli_plan::two_way::{Reason, Target};
 
 use super::run::{Run, Violation};
@@ -97,4 +98,36 @@ pub(super) fn undone_burst(run: &mut Run) -> Result<(), Violation> {
     run.converge()?;
     let count = run.world.borrow().computers[2].visible().filter(|(_, it)| it.is_some()).count();
     if count == FILES { Ok(()) } else { Err(Violation::Diverged) }
+}
+
+/// A computer skips a symlink in a folder that another has deleted, and is then upgraded.
+pub(super) fn skipped_symlink(run: &mut Run) -> Result<(), Violation> {
+    run.world.borrow_mut().has_disasters = false;
+    ["pa/file", "pb/file"].into_iter().for_each(|path| _ = run.world.borrow_mut().save(0, path));
+    run.converge()?;
+    run.kill(1);
+    run.switched_off = Some(1);
+    let mut world = run.world.borrow_mut();
+    world.wanted.clear();
+    world.computers[0].take("pa");
+    world.computers[0].durable = world.computers[0].disk.clone();
+    for path in ["pa/link", "pb/link"] {
+        let target = world.new_content();
+        let link = world.new_file(target).with_kind(true);
+        world.computers[1].put(path, Some(link)).unwrap();
+    }
+    world.computers[1].durable = world.computers[1].disk.clone();
+    world.computers[1].ledger.flags.remove(&Flag::Symlinks);
+    world.unanswered = vec![Reason::Unignored];
+    drop(world);
+    super::late_edits::reconnect(run)?;
+    let mut world = run.world.borrow_mut();
+    if world.objects.keys().any(|key| key.starts_with("pa/"))
+        || !world.objects.contains_key("pb/link")
+    {
+        return Err(Violation::Misplaced);
+    }
+    world.unanswered.clear();
+    drop(world);
+    run.converge()
 }

@@ -90,6 +90,11 @@ fn a_file_that_another_computer_unignores_needs_consent() {
 }
 
 #[test]
+fn an_upgrade_brings_back_no_folder_for_its_symlinks() {
+    check(QUICK_SEEDS, false, consent::skipped_symlink);
+}
+
+#[test]
 fn a_burst_is_undone_from_its_first_file() {
     check(QUICK_SEEDS, false, consent::undone_burst);
 }

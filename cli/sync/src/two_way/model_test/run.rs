@@ -17,7 +17,7 @@ use protocol_base::Cid;
 
 use super::super::engine::{Engine, EngineSettings, Round};
 use super::sides::ModelSide;
-use super::world::{COMPUTERS, World, is_within};
+use super::world::{COMPUTERS, ModelFile, World, confines, is_within};
 
 /// The rounds of each computer after the last fault.
 const CALM_ROUNDS_MAX: usize = 40;
@@ -303,21 +303,21 @@ fn check_equal(world: &mut World) -> Result<(), Violation> {
     for (key, object) in &world.objects {
         expected.extend(parents(key).map(|folder| (folder, None)));
         if !key.ends_with('/') {
-            expected.insert((
-                key,
-                Some((object.cid, object.modified, object.executable().or(Some(false)))),
-            ));
+            let labels = (object.modified, object.executable().or(Some(false)));
+            expected.insert((key, Some((object.cid, (!object.is_symlink()).then_some(labels)))));
         }
     }
     for (index, computer) in world.computers.iter().enumerate() {
         let found = computer.visible().map(|(path, entry)| {
-            let has_time = world.objects.get(path).is_some_and(|it| it.modified.is_some());
-            (
-                path.as_str(),
-                entry.map(|it| {
-                    (it.cid, has_time.then_some(it.metadata.modified), it.metadata.executable)
-                }),
-            )
+            let object = world.objects.get(path);
+            let has_time = object.is_some_and(|it| it.modified.is_some());
+            let describe = |file: ModelFile| {
+                let labels = (has_time.then_some(file.metadata.modified), file.metadata.executable);
+                let is_confined =
+                    confines(index, path, file.cid) && object.is_some_and(|it| it.is_symlink());
+                (file.cid, (!file.is_symlink && !is_confined).then_some(labels))
+            };
+            (path.as_str(), entry.map(describe))
         });
         let found: BTreeSet<_> = found.collect();
         if found != expected {
@@ -327,6 +327,17 @@ fn check_equal(world: &mut World) -> Result<(), Violation> {
                 &expected - &found
             ));
             return Err(Violation::Diverged);
+        }
+        let is_planted = |(path, entry): &(&String, &Option<ModelFile>)| {
+            entry.is_some_and(|it| {
+                it.is_symlink
+                    && confines(index, path, it.cid)
+                    && !computer.own_links.contains(&it.cid)
+            })
+        };
+        if let Some((path, _)) = computer.visible().find(is_planted) {
+            world.trace.push(format!("computer {index} follows the symlink {path}"));
+            return Err(Violation::Exposed);
         }
     }
     if world.has_one_writer && world.computers[0].was_changed {

@@ -8,7 +8,7 @@ use std::task::Poll;
 use std::time::Instant;
 
 use cli_base::target::parents;
-use cli_plan::two_way::base::{LocalFile, RemoteObject};
+use cli_plan::two_way::base::{LocalFile, ObjectKind, RemoteObject};
 use cli_plan::two_way::ignore::{IGNORE_FILE, IgnoreRules};
 use cli_plan::two_way::late_edits::{LateEdit, Origin};
 use cli_plan::two_way::ledger::{Ledger, Record};
@@ -20,7 +20,7 @@ use super::super::sides::{
     Continuity, Download, LocalEntry, LocalListing, LocalSide, Refreshed, RemoteListing,
     RemoteSide, Upload, changed,
 };
-use super::world::{Computer, Request, World, is_within, object};
+use super::world::{Computer, Request, World, confines, is_within, object};
 
 #[derive(Clone)]
 pub(super) struct ModelSide {
@@ -126,6 +126,7 @@ impl LocalSide for ModelSide {
             }
             let mut others =
                 computer.disk.keys().filter(|other| *other != path && is_within(other, path));
+            listing.symlinks.extend(entry.filter(|it| it.is_symlink).map(|_| path.clone()));
             let entry = match entry {
                 _ if rules.ignores(path, entry.is_none()) => {
                     LocalEntry::Ignored { is_folder: entry.is_none() }
@@ -173,6 +174,9 @@ impl LocalSide for ModelSide {
 
     fn relabel(&self, path: &str, modified: Option<i64>, executable: bool) -> Result<(), Fault> {
         let mut file = self.computer(Some(path))?.file(path)?;
+        if file.is_symlink {
+            return Err(changed(path));
+        }
         self.note_change(&format!("relabels {path}"));
         let mut world = self.world.borrow_mut();
         file.metadata.stamp = world.next_number();
@@ -276,6 +280,15 @@ impl RemoteSide for ModelSide {
         Ok(found.map(|(key, _)| key.clone()).collect())
     }
 
+    async fn symlink_refusal(
+        &self,
+        path: &str,
+        object: &RemoteObject,
+    ) -> Result<Option<String>, Fault> {
+        self.connect().await?;
+        Ok(confines(self.index, path, object.cid).then(|| "it leads out".to_owned()))
+    }
+
     async fn judge_edit(&self, origin: &Origin, path: &str) -> Result<LateEdit, Fault> {
         self.connect().await?;
         let world = self.world.borrow();
@@ -329,13 +342,18 @@ impl RemoteSide for ModelSide {
 
     async fn upload(&self, upload: Upload<'_>) -> Result<(Cid, u64), Fault> {
         let file = self.computer(Some(upload.path))?.file(upload.path)?;
-        if file.cid != upload.cid {
+        if (file.cid, file.is_symlink) != (upload.cid, upload.is_symlink) {
             return Err(changed(upload.path));
         }
         let object = Some(RemoteObject {
+            kind: if file.is_symlink { ObjectKind::Symlink } else { ObjectKind::File },
             seal: upload.seal,
             size: file.metadata.size,
-            ..object(file.cid, Some(upload.local.modified), Some(upload.executable))
+            ..object(
+                file.cid,
+                Some(upload.local.modified),
+                (!file.is_symlink).then_some(upload.executable),
+            )
         });
         let expected = upload.replaces.map(|it| it.version);
         let request = Request::Write { key: upload.path.to_owned(), expected, object };
@@ -347,6 +365,7 @@ impl RemoteSide for ModelSide {
         self.check_room(Target::Local, download.path, 1).await?;
         let mut file = self.world.borrow_mut().new_file(download.object.cid);
         file.metadata.size = download.object.size;
+        let file = file.with_kind(download.object.is_symlink());
         self.computer(Some(download.path))?.put(download.staged, Some(file))
     }
 
@@ -357,6 +376,7 @@ impl RemoteSide for ModelSide {
         modified: i64,
         executable: bool,
     ) -> Result<(), Fault> {
+        assert_eq!(old.kind, ObjectKind::File, "{path} is relabelled");
         let object = Some(RemoteObject {
             seal: old.seal,
             size: old.size,

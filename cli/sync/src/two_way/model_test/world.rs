@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use cli_base::target::parents;
 use cli_plan::two_way::Reason;
-use cli_plan::two_way::base::{LocalFile, RemoteObject};
+use cli_plan::two_way::base::{LocalFile, ObjectKind, RemoteObject};
 use cli_plan::two_way::ignore::IgnoreRules;
 use cli_plan::two_way::late_edits::Origin;
 use cli_plan::two_way::ledger::Ledger;
@@ -22,6 +22,20 @@ pub(super) const COMPUTERS: usize = 3;
 pub(super) struct ModelFile {
     pub(super) cid: Cid,
     pub(super) metadata: LocalFile,
+    pub(super) is_symlink: bool,
+}
+
+impl ModelFile {
+    pub(super) fn with_kind(self, is_symlink: bool) -> Self {
+        let executable = (!is_symlink).then(|| self.metadata.executable == Some(true));
+        Self { is_symlink, metadata: LocalFile { executable, ..self.metadata }, ..self }
+    }
+}
+
+/// Whether a computer must not follow a symlink that arrives at this path. The last one belongs to
+/// another user, for whom half of the targets climb two folders.
+pub(super) fn confines(index: usize, path: &str, target: Cid) -> bool {
+    index == COMPUTERS - 1 && target.digest()[1].is_multiple_of(2) && parents(path).count() < 2
 }
 
 /// Files and folders by path. A folder is `None`.
@@ -70,6 +84,8 @@ pub(super) struct Computer {
     pub(super) handle: Option<(usize, u64)>,
     /// The number of files beyond which the disk takes no downloads.
     pub(super) capacity: Option<usize>,
+    /// The targets of the symlinks that the user has made or moved.
+    pub(super) own_links: BTreeSet<Cid>,
     created_folders: u64,
 }
 
@@ -128,6 +144,7 @@ pub(super) fn is_within(path: &str, folder: &str) -> bool {
 pub(super) fn object(cid: Cid, modified: Option<i64>, executable: Option<bool>) -> RemoteObject {
     let mode = executable.map(|it| if it { 0o755 } else { 0o644 });
     RemoteObject {
+        kind: ObjectKind::File,
         cid,
         size: 1,
         version: 0,
@@ -261,6 +278,7 @@ impl World {
         let modified = self.random.below(1 << 40).cast_signed();
         ModelFile {
             cid,
+            is_symlink: false,
             metadata: LocalFile {
                 size: 1,
                 modified,
@@ -311,12 +329,19 @@ impl World {
             .or(self.random.index(existing.len()).map(|at| existing[at].as_str()))
             .unwrap_or(&other);
         let content = self.new_content();
-        let mut new = self.new_file(content);
+        let mut new = self.new_file(content).with_kind(content.digest()[0].is_multiple_of(4));
         let choice = self.random.below(12);
         let computer = &mut self.computers[index];
         let old = computer.file(path).ok();
         let before: Vec<Cid> = computer.disk.values().flatten().map(|file| file.cid).collect();
         let (verb, result) = match (choice, old) {
+            (0, Some(old)) if new.is_symlink => {
+                let file = ModelFile { cid: old.cid, ..new }.with_kind(!old.is_symlink);
+                ("changes the kind of", computer.put(path, Some(file)))
+            }
+            (0..=2, Some(old)) if old.is_symlink || new.is_symlink => {
+                ("replaces", computer.put(path, Some(new)))
+            }
             (0..=2, Some(old)) => {
                 new.metadata.id = if choice == 0 { new.metadata.id } else { old.metadata.id };
                 new.metadata.executable = old.metadata.executable;
@@ -330,9 +355,11 @@ impl World {
                 }
                 ("relabels", computer.put(path, Some(file)))
             }
-            (4, Some(old)) => {
-                ("copies", computer.put(&other, Some(ModelFile { cid: old.cid, ..new })))
-            }
+            (4, Some(old)) => (
+                "copies",
+                computer
+                    .put(&other, Some(ModelFile { cid: old.cid, ..new }.with_kind(old.is_symlink))),
+            ),
             (5, _) => {
                 ("deletes", computer.take(path).pop_first().map(drop).ok_or_else(|| changed(path)))
             }
@@ -345,6 +372,9 @@ impl World {
             (8, _) => ("makes a folder", computer.put(&other, None)),
             _ => ("creates", computer.put(&other, Some(new))),
         };
+        let touched = computer.disk.iter().filter(|(it, _)| *it == path || is_within(it, &other));
+        let links = touched.filter_map(|(_, file)| file.filter(|it| it.is_symlink));
+        computer.own_links.extend(links.map(|link| link.cid));
         let after: Vec<Cid> = computer.disk.values().flatten().map(|file| file.cid).collect();
         let count = |cids: &[Cid], cid: &Cid| cids.iter().filter(|other| *other == cid).count();
         self.wanted.retain(|cid| count(&after, cid) >= count(&before, cid));
