@@ -132,10 +132,10 @@ prepare() {
             ;;
         off-site-copy:*'offsite fsck') cp new.key /etc/shoal/encryption.key && on 5 shoald setup ;;
         # Each page shows a first publication, but they share one cluster.
-        @(friends|search):*home-admin/Photos*' --audience '*) shoal cluster config --audience "${1##* }" --yes ;;
+        @(friends|search):*' Photos'*' --audience '*) shoal cluster config --audience "${1##* }" --yes ;;
         friends:*'friend add'*) fill TICKET "$(shoal friend invite --as ben)" && on 4 shoal home --create && command="on 4 $command" ;;
         friends:*/media/usb/*) fill /media/usb/Photos/ album/ && on 4 shoal follow rm home-admin/Ann && command="on 4 $command" ;;
-        friends:*'--folder home-admin/Ann') command="on 4 $command" ;;
+        friends:*'--folder Ann') command="on 4 $command" ;;
         friends:*'follow ls') eventually on 4 shoal stat home-admin/Ann/oslo.jpg && command="on 4 $command" ;;
         friends:*@(ann:|follow)*) eventually on 4 shoal cat ann:home-admin/Photos/oslo.jpg && command="on 4 $command" ;;
         search:*'notice period'*) eventually says lease.txt shoal search notice ;;

@@ -12,6 +12,7 @@ fn a_usage_error_names_its_subject_or_suggests_a_fix() {
         ("push f", "`shoal upload`"),
         ("peers", "`shoal cluster peers`"),
         ("machine stauts", "`shoal cluster status`"),
+        ("sync . docs/a", "`shoal folder add . shoal://docs/a`"),
         ("trash empty shoal://docs", "in docs/; add --yes"),
         ("cluster stauts", "`shoal cluster status`"),
         ("user quota ann 50GB", "example: `shoal user quota ann --bytes 50GB`"),

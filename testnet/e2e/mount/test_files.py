@@ -169,9 +169,8 @@ def test_projects(fixture):
     for name in ("moved", "project"):
         run("diff", "-r", "--no-dereference", project, laptop.path / name)
         assert (laptop.path / name / "src").stat().st_mode == stat.S_IFDIR | 0o2775
-    pull = laptop.computer.shoal("sync", "--preserve", f"{laptop.computer.remote}/moved", project.with_name("synced"))
-    assert "become plain files: 3" in pull.stderr
-    assert (project.with_name("synced") / "src/outside").read_text() == "/bin/sh"
+    laptop.computer.shoal("sync", "--preserve", f"{laptop.computer.remote}/moved", project.with_name("synced"))
+    run("diff", "-r", "--no-dereference", "--exclude=.shoal", project, project.with_name("synced"))
     fixture.put("moved/src/inside", b"a file now")
     wait_until("the new type", lambda: (laptop.path / "moved/src/inside").read_text() == "a file now")
 

@@ -78,7 +78,7 @@ impl Scanner {
                 let id = metadata.as_ref().and_then(identity);
                 listing.private.extend(metadata.filter(is_closed).map(|_| format!("{key}/")));
                 listing.folder_ids.extend(id.map(|id| (key.clone(), id)));
-                LocalEntry::Folder { is_empty: is_empty && !self.has_symlink(&key) }
+                LocalEntry::Folder { is_empty }
             }
             Found::Excluded => LocalEntry::Ignored {
                 is_folder: self.root.join(&key).symlink_metadata().is_ok_and(|it| it.is_dir()),
@@ -108,17 +108,6 @@ impl Scanner {
             Ok(_) => LocalEntry::Skipped("it was replaced during the scan"),
             Err(error) if is_absence(&error) => return None,
             Err(error) => LocalEntry::Unreadable(Box::new(io_fault("cannot read", &path, &error))),
-        })
-    }
-
-    /// Whether a directory holds a symlink that syncs. If it passed for empty, a round would take the
-    /// links outside its scope for deleted.
-    fn has_symlink(&self, directory: &str) -> bool {
-        self.root.join(directory).read_dir().into_iter().flatten().flatten().any(|entry| {
-            let key = format!("{directory}/{}", entry.file_name().to_string_lossy());
-            entry.file_type().is_ok_and(|it| it.is_symlink())
-                && unsupported(&key).is_none()
-                && !self.rules.ignores(&key, false)
         })
     }
 }
