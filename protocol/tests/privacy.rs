@@ -1,7 +1,7 @@
 //! The defaults of feature level 8: private buckets, the first publication, and history and deleted
 //! files that must gain no reader.
 
-use protocol_base::limits::HOME_TRASH_MS;
+use protocol_base::limits::NEW_TRASH_MS;
 use protocol_metadata::metadata::accounts::AccountOp;
 use protocol_metadata::metadata::accounts::credential::{NewCredential, Scope, Secret};
 use protocol_metadata::metadata::friends::{self, Audience, FriendRefusal};
@@ -103,7 +103,7 @@ fn a_move_leaves_the_history_for_30_days_if_it_would_gain_a_reader() {
         let scope = trash::Scope { prefix: String::new(), start: String::new(), limit: 10 };
         let page = trash::list(&cluster.state, &name("drafts"), &scope, None, cluster.now).unwrap();
         let left = page.rows.first().and_then(|(_, deleted)| deleted.left);
-        assert_eq!(left.map(|it| it.as_millis()), stays.then_some(HOME_TRASH_MS.into()));
+        assert_eq!(left.map(|it| it.as_millis()), stays.then_some(NEW_TRASH_MS.into()));
     }
 }
 

@@ -56,10 +56,10 @@ fn notice(bucket: &CreatedBucket) -> String {
         false => protocol_base::duration::format(Duration::from_millis(*trash_period_ms)),
     };
     let (unsearched, flag) = match bucket.index_contents {
-        Some(false) => (", and search skips its text", " --index-contents true"),
-        Some(true) | None => ("", ""),
+        Some(false) => (". Search skips its text", "--index-contents true"),
+        Some(true) | None if days == 30 => ("", "--keep-deleted 90d"),
+        Some(true) | None => ("", "--keep-deleted 30d"),
     };
-    let other_days = if days == 30 && flag.is_empty() { 90 } else { 30 };
     let set = format!("shoal bucket set {}", shell_word(name));
     let privacy = match bucket.is_home || bucket.private {
         true => String::new(),
@@ -67,6 +67,6 @@ fn notice(bucket: &CreatedBucket) -> String {
     };
     format!(
         "created {readers}. It keeps deleted files for {period}{unsearched}; to change that, run \
-         `{set} --keep-deleted {other_days}d{flag}`{privacy}"
+         `{set} {flag}`{privacy}"
     )
 }

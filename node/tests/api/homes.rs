@@ -21,12 +21,12 @@ async fn a_command_that_creates_a_bucket_says_so_once() {
     for (line, notice) in [
         (
             format!("upload {files} --to notes/"),
-            format!("created private bucket notes. {plain} 1h, and"),
+            format!("created private bucket notes. {plain} 30 days. Search"),
         ),
         (format!("upload {files} --to notes/again/"), String::new()),
         ("bucket create box --keep-deleted 7d".to_owned(), format!("box. {plain} 7 days")),
-        ("mkdir made/Folder".to_owned(), format!("made. {plain} 1h")),
-        (format!("upload {files} --to home-bob/"), format!("home-bob. {plain} 1h")),
+        ("mkdir made/Folder".to_owned(), format!("made. {plain} 30 days")),
+        (format!("upload {files} --to home-bob/"), format!("home-bob. {plain} 30 days")),
         ("home --create".to_owned(), home.to_owned()),
         ("home --create".to_owned(), String::new()),
         ("bucket rm home-admin".to_owned(), String::new()),

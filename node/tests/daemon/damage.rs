@@ -41,6 +41,7 @@ pub(crate) fn check_objects(daemon: &Daemon, bucket: &str) {
 }
 
 fn delete_objects(daemon: &Daemon, bucket: &str) {
+    daemon.shorten_trash(bucket);
     for (key, _) in objects() {
         daemon.retry(&format!("DELETE /api/v1/objects/{bucket}/{key}"), "");
     }

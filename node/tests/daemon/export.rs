@@ -170,6 +170,7 @@ fn a_running_peer_copies_new_content_and_removes_deleted_content() {
         daemon.retry(&format!("PUT /api/v1/objects/box/{number}"), &format!("wanted {number}"));
     }
     daemon.wait_until("the copy", || !copies_of(dir, "regretted 39").is_empty());
+    daemon.shorten_trash("box");
     for number in 0..40 {
         daemon.retry(&format!("DELETE /api/v1/objects/box/old{number}"), "");
     }

@@ -82,6 +82,11 @@ impl Daemon {
         self.retry("PATCH /api/v1/cluster/options", r#"{"audience": "everyone"}"#);
     }
 
+    /// Makes a bucket keep deleted objects only for the grace period.
+    pub(crate) fn shorten_trash(&self, bucket: &str) {
+        self.retry(&format!("PATCH /api/v1/buckets/{bucket}"), r#"{"keep_deleted_ms":0}"#);
+    }
+
     pub(crate) fn connect(&self) -> TcpStream {
         let output = self.output();
         let address = output.split_whitespace().rev().find_map(|word| word.strip_prefix("http="));

@@ -51,6 +51,12 @@ impl Drive {
                 location,
             })
         });
+        if mode == Versioning::Native && level >= 8 {
+            // The tests wait for purges after the grace period.
+            let op =
+                SettingOp::Bucket { name: name("box"), setting: BucketSetting::KeepDeleted(None) };
+            drive.cluster.run(drive.user, Op::Setting(op)).unwrap();
+        }
         if mode.is_configured() {
             let change = BucketChange::Versioning { enabled: mode == Versioning::Enabled };
             drive.run(Op::S3(S3Op::ConfigureBucket { name: name("box"), change }));

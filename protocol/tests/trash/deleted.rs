@@ -1,6 +1,6 @@
 //! Trash periods, listings, and restoring or discarding a deleted object.
 
-use protocol_base::limits::{PURGE_STEP, TRASH_SCAN_KEYS};
+use protocol_base::limits::{NEW_TRASH_MS, PURGE_STEP, TRASH_SCAN_KEYS};
 use protocol_metadata::metadata::s3::{
     BucketChange, Expiration, LifecycleRule, S3Refusal, VersionChange,
 };
@@ -214,7 +214,30 @@ fn discarding_frees_the_quota_and_lets_the_bucket_go() {
     cluster.pass(1000);
     assert!(cluster.is_freed(upload));
     write(&mut cluster, "docs/b", "one");
-    assert_eq!(trash::own_period(&cluster.state, &name("docs")), Ok(None));
+    assert_eq!(trash::own_period(&cluster.state, &name("docs")), Ok(Some(NEW_TRASH_MS)));
+}
+
+#[test]
+fn a_new_native_bucket_stores_thirty_days_from_level_8_and_an_older_one_is_reported() {
+    for (level, stored) in [(7, None), (8, Some(NEW_TRASH_MS))] {
+        let mut cluster = Cluster::at_level(level).with_bucket(false);
+        cluster.run("bob", Op::CreateBucket { name: name("made") }).unwrap();
+        trashed(&mut cluster, "written/a");
+        cluster.pass(2000);
+        assert_eq!(versions(&cluster, "written/a").is_empty(), stored.is_none());
+        // `docs` dates from level 1, and `box` was created over S3.
+        let periods = ["made", "written", "docs", "box"]
+            .map(|bucket| trash::own_period(&cluster.state, &name(bucket)).unwrap());
+        assert_eq!(periods, [stored, stored, None, None]);
+
+        let short = |cluster: &Cluster| trash::short_periods(&cluster.state, 2, 10).unwrap();
+        let expected = if stored.is_some() { &["docs"][..] } else { &["docs", "made"] };
+        assert_eq!(short(&cluster), Vec::from_iter(expected.iter().map(|it| name(it))));
+        keep_deleted(&mut cluster, "docs", Some(1000)).unwrap();
+        assert!(!short(&cluster).contains(&name("docs")), "its owner chose a period");
+        cluster.admin(Op::SetCluster { name: None, replicas: None, grace_ms: Some(NEW_TRASH_MS) });
+        assert_eq!(short(&cluster), []);
+    }
 }
 
 #[test]

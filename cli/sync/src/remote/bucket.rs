@@ -1,20 +1,15 @@
 //! Creates the bucket of a first sync, and tells a person if search will not look inside its files.
 
-use std::time::Duration;
-
 use cli_base::output;
 use cli_base::target::segment;
 use cli_client::home;
-use cli_client::request::{ApiRequest, millis};
+use cli_client::request::ApiRequest;
 use protocol_api::{Bucket, BucketUpdate};
 use protocol_base::Fault;
 use protocol_metadata::metadata::home::preferred_name;
 use reqwest::Method;
 
 use super::Side;
-
-/// How long a bucket that a sync creates keeps deleted files.
-const TRASH_PERIOD: Duration = Duration::from_hours(30 * 24);
 
 impl Side<'_> {
     /// Creates the bucket with the settings that the console gives a new one.
@@ -23,11 +18,7 @@ impl Side<'_> {
         if Box::pin(self.create_home(name)).await? {
             return Ok(());
         }
-        let settings = BucketUpdate {
-            keep_deleted_ms: Some(millis(TRASH_PERIOD)),
-            index_contents: Some(true),
-            ..BucketUpdate::default()
-        };
+        let settings = BucketUpdate { index_contents: Some(true), ..BucketUpdate::default() };
         let path = format!("buckets/{}", segment(name));
         let request = ApiRequest::write(Method::PUT, path, format!("create bucket {name}"));
         Box::pin(request.json(&settings).execute(self.endpoints)).await

@@ -15,7 +15,7 @@ use cli_transfer::{JOBS_DEFAULT, is_transient};
 use futures::stream::{self, StreamExt, TryStreamExt};
 use protocol_api::doctor::text::shell_word;
 use protocol_api::{Object, ObjectOp, TrashList};
-use protocol_base::limits::HOME_TRASH_MS;
+use protocol_base::limits::NEW_TRASH_MS;
 use protocol_base::{Cid, Fault, Kind};
 
 use super::bucket::Bucket;
@@ -110,7 +110,7 @@ pub(super) async fn place_of_history(
         Err(fault) if is_transient(&fault) => return Err(fault),
         found => found.ok().and_then(|it| it.trash_period_ms),
     };
-    if let Some(short) = period_ms.filter(|it| *it < HOME_TRASH_MS).map(duration_text) {
+    if let Some(short) = period_ms.filter(|it| *it < NEW_TRASH_MS).map(duration_text) {
         let detail = format!(
             "cannot rename {path} with its earlier versions, and bucket {bucket} would keep them under the old name for only {short}; run `shoal bucket set {bucket} --keep-deleted 30d`"
         );

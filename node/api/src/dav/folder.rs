@@ -5,7 +5,7 @@ use axum::response::{IntoResponse, Response};
 use node_services::meta::Freshness;
 use protocol_api::dav::{DavPath, Properties};
 use protocol_base::Kind;
-use protocol_metadata::metadata::{BucketName, BucketSetting, Op, Precondition, SettingOp};
+use protocol_metadata::metadata::{BucketName, Op, Precondition};
 use tracing::debug;
 
 use super::call::{Call, DavView};
@@ -13,10 +13,7 @@ use super::error::{DavError, Result};
 use super::put;
 use super::tree::Tree;
 use crate::common::auth::GUARDED;
-use crate::common::privacy::hide_new_bucket;
-
-/// The trash period of a new bucket, as in the console.
-const KEEP_DELETED_MS: u64 = 30 * 86_400_000;
+use crate::common::bucket_defaults::set_bucket_defaults;
 
 pub(super) async fn create(call: &Call) -> Result<Response> {
     call.read(GUARDED, check_free).await?;
@@ -40,9 +37,7 @@ async fn create_bucket(call: &Call, name: BucketName) -> Result<()> {
         return Err(error);
     }
     let caller = &call.request.caller;
-    hide_new_bucket(&caller.meta(&call.api), caller.actor(), &name).await?;
-    let setting = BucketSetting::KeepDeleted(Some(KEEP_DELETED_MS));
-    call.propose(Op::Setting(SettingOp::Bucket { name, setting })).await?;
+    set_bucket_defaults(&caller.meta(&call.api), caller.actor(), &name).await?;
     Ok(())
 }
 

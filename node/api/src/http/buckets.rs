@@ -10,6 +10,7 @@ use node_peer::objects::{dry_run, propose};
 use node_services::meta::Freshness;
 use protocol_api as api;
 use protocol_base::erasure::StorageClass;
+use protocol_base::limits::NEW_TRASH_MS;
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::policy::Rights;
 use protocol_metadata::metadata::{
@@ -68,7 +69,7 @@ pub(super) async fn show(
     bucket(&api, &services, caller, named(BucketName::new(&name))?).await.map(Json)
 }
 
-/// Creates a bucket, which is private unless the request says otherwise.
+/// Creates a bucket, which is private and has 30 days of trash unless the request says otherwise.
 ///
 /// If the class or another setting is refused, no bucket is created.
 #[utoipa::path(put, path = "/api/v1/buckets/{name}", request_body = api::BucketUpdate,
@@ -95,6 +96,10 @@ pub(super) async fn create(
     let level = api.node.meta().read(Freshness::Latest, query::level).await?;
     let is_born_private = level >= FeatureLevel::PRIVATE_DEFAULTS;
     set.private = Some(set.private.unwrap_or(true)).filter(|wanted| *wanted != is_born_private);
+    // The state machine stores the trash period only from the same level.
+    if !is_born_private {
+        set.keep_deleted_ms.get_or_insert(NEW_TRASH_MS);
+    }
     if set != api::BucketUpdate::default() {
         ops.extend(setting_ops(&name, set)?);
     }

@@ -11,7 +11,7 @@ use protocol_api::doctor::{Facts, Input};
 use protocol_base::Fault;
 use protocol_metadata::metadata::accounts::wide_access;
 use protocol_metadata::metadata::lineage::{self, Hold};
-use protocol_metadata::metadata::{Source, alerts, home, query};
+use protocol_metadata::metadata::{Source, alerts, home, query, trash};
 
 use super::oidc::SignOnFacts;
 use super::{cluster, encryption, friends, webhooks};
@@ -22,8 +22,11 @@ use crate::monitor::alerts::classify;
 /// How long one input may delay the status.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Users and keys with too much access that are reported at a time. Fixing one brings up the next.
+/// Users, keys or buckets that one check reports at a time. Fixing one brings up the next.
 const REPORTED_MAX: usize = 10;
+
+/// Buckets whose trash period is checked. Every status pays for reading them.
+const BUCKETS_EXAMINED_MAX: usize = 5_000;
 
 pub(super) fn source(api: &Arc<Api>) -> FactSource {
     let (api, sign_on) = (Arc::downgrade(api), Arc::new(SignOnFacts::default()));
@@ -48,7 +51,10 @@ async fn read(api: &Api, sign_on: &SignOnFacts) -> Facts {
         Ok(query::gc_paused(state)? && lineage::hold(state)? == Hold::Requested)
     };
     let wide_access = |state: &dyn Source| wide_access::find(state, REPORTED_MAX);
+    let short_trash =
+        |state: &dyn Source| trash::short_periods(state, REPORTED_MAX, BUCKETS_EXAMINED_MAX);
     Facts {
+        short_trash: input(api, meta.read(Local, short_trash).boxed()).await,
         false_homes: input(api, meta.read(Local, home::lookalikes).boxed()).await,
         wide_access: input(api, meta.read(Local, wide_access).boxed()).await,
         holds_deliveries: input(api, meta.read(Local, query::holds_deliveries).boxed()).await,

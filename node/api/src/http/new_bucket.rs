@@ -13,8 +13,8 @@ use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::{Bucket, BucketName, Op, SettingOp, Source, home, query, trash};
 
 use crate::common::auth::Caller;
+use crate::common::bucket_defaults::set_bucket_defaults;
 use crate::common::headers::insert;
-use crate::common::privacy::hide_new_bucket;
 use crate::common::problem::Failure;
 use crate::common::{Api, body};
 
@@ -60,7 +60,8 @@ impl Destination {
     ) -> Response {
         match self {
             Self::Missing(name) if response.status().is_success() => {
-                match Box::pin(hide_new_bucket(&caller.meta(api), caller.actor(), &name)).await {
+                match Box::pin(set_bucket_defaults(&caller.meta(api), caller.actor(), &name)).await
+                {
                     Ok(()) => Box::pin(announce(api, caller, name, response)).await,
                     Err(fault) => Failure(fault).into_response(),
                 }

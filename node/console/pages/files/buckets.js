@@ -19,6 +19,7 @@ import { bucketBadges } from "./badges.js";
 import { checklist } from "./checklist.js";
 import { newFolderButton, newHomeDialog, openHomeIfClusterIsNew } from "./new-home.js";
 
+/** The period that the cluster gives a new bucket. */
 const TRASH_PERIOD_MS = 30 * DAY_MS;
 
 /** @type {import("../../lib/routes.js").Page} */
@@ -100,11 +101,7 @@ export function newBucketButton(onCreated) {
       ],
       async submit(value) {
         const name = value("name").trim();
-        await createBucket(name, {
-          keep_deleted_ms: TRASH_PERIOD_MS,
-          index_contents: true,
-          class: value("class"),
-        });
+        await createBucket(name, { index_contents: true, class: value("class") });
         onCreated(name);
       },
     });

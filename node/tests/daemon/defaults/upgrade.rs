@@ -1,5 +1,7 @@
 //! Upgrades the cluster of version 0.5, and follows the changelog's steps.
 
+use protocol_base::limits::NEW_TRASH_MS;
+
 use super::Home;
 use crate::daemon::upgrade::released_directory;
 
@@ -50,4 +52,32 @@ fn accounts_keep_what_they_had_and_findings_say_how_to_end_it() {
     home.daemon.wait_until("its end", || !home.findings("access").contains("wide can read"));
     home.ok("user passwd wide --revoke-keys <<< third secret");
     home.fails("ls --profile old", "token");
+}
+
+#[test]
+fn a_new_bucket_has_thirty_days_of_trash_at_both_levels_and_an_old_one_is_a_finding() {
+    let home = Home::start(&format!("{} && {SETUP}", released_directory(7)), &FLAGS);
+    let period =
+        |bucket: &str| home.json(&format!("bucket show {bucket}"))["trash_period_ms"].take();
+    for level in [7, 8] {
+        home.ok(&format!("bucket create made{level}"));
+        home.daemon.retry(&format!("PUT /api/v1/objects/written{level}/file"), "words");
+        home.daemon.retry(&format!("MKCOL /dav/drive{level}"), "");
+        for bucket in ["made", "written", "drive"].map(|it| format!("{it}{level}")) {
+            assert_eq!(period(&bucket), NEW_TRASH_MS, "{bucket}");
+        }
+        home.ok(&format!("bucket create brief{level} --keep-deleted default"));
+        assert_eq!(period(&format!("brief{level}")), 3_600_000);
+        if level == 7 {
+            home.ok("cluster remove desk --force");
+            home.ok("cluster upgrade");
+        }
+    }
+    home.daemon.wait_until("the finding", || home.findings("trash-period").contains("brief8"));
+    let findings = home.findings("trash-period");
+    assert!(findings.contains("brief7") && !findings.contains("made"), "{findings}");
+    for command in findings.split('`').filter_map(|it| it.strip_prefix("shoal ")) {
+        home.ok(command);
+    }
+    home.daemon.wait_until("its end", || home.findings("trash-period").is_empty());
 }

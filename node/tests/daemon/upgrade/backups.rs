@@ -76,6 +76,7 @@ fn resumed_collection_keeps_blocks_that_only_the_lost_history_referenced() {
         let found = bytes.into_iter().find(|bytes| snapshot_has(bytes, "kept"));
         found.is_some_and(|bytes| fs::write(&backup, bytes).is_ok())
     });
+    daemon.shorten_trash("docs");
     // The same bytes get a second upload, and the first is purged and released.
     daemon.retry("PUT /api/v1/objects/docs/again", &kept);
     daemon.retry("PUT /api/v1/objects/docs/extra", &extra);

@@ -31,11 +31,12 @@ mod table_test;
 pub(crate) mod tests;
 pub mod text;
 mod timeouts;
+mod trash_periods;
 
 use std::cmp::Reverse;
 
 use protocol_metadata::metadata::accounts::wide_access::WideAccess;
-use protocol_metadata::metadata::{Bucket, UserName};
+use protocol_metadata::metadata::{Bucket, BucketName, UserName};
 
 use crate::oidc::OidcSettings;
 use crate::{
@@ -90,6 +91,8 @@ pub struct Facts {
     pub is_held_for_names: Input<bool>,
     /// The buckets that only look like the homes of these users.
     pub false_homes: Input<Vec<(Bucket, UserName)>>,
+    /// Native buckets that have no trash period of their own.
+    pub short_trash: Input<Vec<BucketName>>,
     pub holds_deliveries: Input<bool>,
     pub wide_access: Input<WideAccess>,
     pub stalled_followers: Vec<crate::StalledFollower>,

@@ -6,6 +6,7 @@ use super::Severity::{self, Failure, Warning};
 use super::{
     Check, Facts, access, alert_path, capacity, checks, classes, copies, disks, features, follows,
     homes, https, links, machines, newer_names, part_time, reclaimable, space, timeouts,
+    trash_periods,
 };
 use crate::Status;
 
@@ -148,6 +149,9 @@ pub const RULES: &[Rule] = &[
         .never_alerts(CHOSEN)
         .private(),
     Rule::new("access", access::check, "some accounts or keys reach more than they were given")
+        .never_alerts(CHOSEN)
+        .private(),
+    Rule::new("trash-period", trash_periods::check, "a bucket keeps deleted files only briefly")
         .never_alerts(CHOSEN)
         .private(),
     Rule::new("versions", machines::versions, "an upgrade is unfinished")

@@ -241,6 +241,9 @@ const ROWS: &[Row] = &[
         let readers = from_value(json!([[PRIVATE, ["photos"]]])).unwrap();
         f.wide_access = Some(Ok(WideAccess { readers, keys: Vec::new() }));
     }),
+    ("trash-period", Warning, "keeps deleted files only", SILENT, |_, f| {
+        f.short_trash = Some(Ok(from_value(json!([PRIVATE])).unwrap()));
+    }),
     ("versions", Warning, "older version runs on b", SILENT, |s, _| {
         details(s).supported_level = Some(5);
     }),

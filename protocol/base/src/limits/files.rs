@@ -46,8 +46,8 @@ pub const FORMER_KEYS_MAX: usize = 16;
 /// Versions under former names that one move examines. Any further ones count as private.
 pub const FORMER_VERSIONS_MAX: usize = 2_000;
 
-/// The trash period of a new home, in milliseconds.
-pub const HOME_TRASH_MS: u64 = 30 * 86_400_000;
+/// The trash period of a new native bucket, in milliseconds.
+pub const NEW_TRASH_MS: u64 = 30 * 86_400_000;
 
 /// With thinned history, the files, old versions and trash together may reach this multiple of a
 /// byte quota.

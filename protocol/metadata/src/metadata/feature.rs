@@ -76,5 +76,7 @@ pub(crate) const SAVE_TIMES: FeatureLevel = FeatureLevel(7);
 /// Part-time members, and the record of every member's absences.
 pub(crate) const PART_TIME: FeatureLevel = FeatureLevel(7);
 
+/// The trash period that every new native bucket stores.
+pub(crate) const NEW_TRASH: FeatureLevel = FeatureLevel(8);
 /// Private new buckets, scopes, password logins, and the other rules that close a leak.
 pub(crate) const PRIVATE_DEFAULTS: FeatureLevel = FeatureLevel::PRIVATE_DEFAULTS;

@@ -1,6 +1,6 @@
 //! From level 7 the name `home-NAME` belongs to its user, and any bucket can be made private.
 
-use protocol_base::limits::HOME_TRASH_MS;
+use protocol_base::limits::NEW_TRASH_MS;
 use protocol_base::{ClusterId, Fault, Kind};
 use protocol_metadata::metadata::follows::{Folder, FollowOp};
 use protocol_metadata::metadata::s3::{self, S3Op, Versioning};
@@ -74,7 +74,7 @@ fn the_user_or_an_administrator_makes_the_home_in_every_way() {
         assert_eq!(home.as_str(), "home-cy-lee");
         assert_eq!(query::bucket(state, &home).unwrap().unwrap().owner, name("Cy.Lee"));
         assert_eq!(s3::query::config(state, &home).unwrap().versioning, Versioning::Native);
-        assert_eq!(trash::own_period(state, &home), Ok(Some(HOME_TRASH_MS)));
+        assert_eq!(trash::own_period(state, &home), Ok(Some(NEW_TRASH_MS)));
         assert!(!may_read(&cluster, "bob", "home-cy-lee"));
         assert!(home_of(&cluster, "admin").is_none() && lookalikes(&cluster).is_empty());
     }

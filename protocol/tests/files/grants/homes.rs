@@ -1,6 +1,6 @@
 //! How homes are created and removed, and who can see them.
 
-use protocol_base::limits::HOME_TRASH_MS;
+use protocol_base::limits::NEW_TRASH_MS;
 use protocol_metadata::metadata::accounts::LoginOp;
 use protocol_metadata::metadata::{
     Actor, BucketName, Op, PasswordHash, QuotaOp, Refusal, SettingOp, home, query, trash,
@@ -34,7 +34,7 @@ fn an_invited_user_gets_one_home_under_a_free_name() {
     cluster.raise_level(LATEST);
     let home = welcome(&mut cluster, "ann").unwrap();
     assert_eq!(home.as_str(), "home-ann-2");
-    assert_eq!(trash::own_period(&cluster.state, &home), Ok(Some(HOME_TRASH_MS)));
+    assert_eq!(trash::own_period(&cluster.state, &home), Ok(Some(NEW_TRASH_MS)));
     assert!(query::indexes_contents(&cluster.state, &home).unwrap());
     create(&mut cluster, "ann").unwrap();
     assert_eq!(welcome(&mut cluster, "ann"), Some(home));

@@ -7,7 +7,7 @@ use node_services::peers::Placements;
 
 use super::cluster::Cluster;
 use super::plan::Plan;
-use super::{clients, final_checks, nemesis, operator};
+use super::{clients, final_checks, nemesis, operator, requests};
 use crate::oracle::{Oracle, Stats};
 use crate::properties::{Property, Violation};
 use crate::world::{self, World};
@@ -63,7 +63,10 @@ async fn simulate(world: World, seed: u64, options: &Options) -> Outcome {
     let plan = Plan::draw(&mut prng, options.peers).with_varied_stores(seed);
     let oracle = Oracle::new(&world);
     let cluster = Cluster::new(&world, &oracle, plan.clone(), options.placements.clone());
-    if !operator::form(&cluster).await {
+    let bucket = requests::object_name("any").bucket;
+    if !(operator::form(&cluster).await
+        && operator::create_bucket(&cluster.hosts()[0], bucket).await)
+    {
         oracle.record_violation(Property::Heals, "the cluster did not form".to_owned());
     }
     world.spawn(operator::operate(cluster.clone(), prng.fork()));

@@ -13,7 +13,8 @@ use protocol_base::{Fault, Kind, PeerId, Prng};
 use protocol_metadata::metadata::friends::Audience;
 use protocol_metadata::metadata::voters::voter_count;
 use protocol_metadata::metadata::{
-    Actor, DisplayName, FeatureLevel, Label, MemberState, Op, SettingOp, query,
+    Actor, BucketName, BucketSetting, DisplayName, FeatureLevel, Label, MemberState, Op, SettingOp,
+    UserName, query,
 };
 
 use super::cluster::{Cluster, Host};
@@ -55,6 +56,21 @@ pub async fn form(cluster: &Arc<Cluster>) -> bool {
         clock.sleep(POLL_INTERVAL).await;
     }
     false
+}
+
+/// Returns the command that makes a bucket purge its trash after the grace period. With the 30 days
+/// of a new bucket, no run would free a deleted object.
+#[must_use]
+pub const fn short_trash(name: BucketName) -> Op {
+    Op::Setting(SettingOp::Bucket { name, setting: BucketSetting::KeepDeleted(None) })
+}
+
+/// Creates a bucket with a [`short_trash`]. Returns whether that succeeded.
+pub(super) async fn create_bucket(host: &Host, name: BucketName) -> bool {
+    let Some(node) = host.node() else { return false };
+    let propose = |op| node.meta().propose(op, Actor::User(UserName::admin()), TIMEOUT);
+    propose(Op::CreateBucket { name: name.clone() }).await.is_ok()
+        && propose(short_trash(name)).await.is_ok()
 }
 
 /// Chooses the audience, without which nothing can be published. Returns whether that is done.

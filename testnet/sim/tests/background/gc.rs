@@ -70,6 +70,7 @@ impl Peer {
         let op =
             ops::put_creating(bucket(), key(number), Content { root, size, content_type, upload });
         self.propose(op).await;
+        self.propose(testnet_sim::scenario::operator::short_trash(bucket())).await;
     }
 
     /// Waits for collection, and returns which of the first ten blocks remain.

@@ -17,7 +17,7 @@ use s3s::region::Region;
 use s3s::xml::Deserializer;
 
 use super::{policy, tagging};
-use crate::common::privacy::hide_new_bucket;
+use crate::common::bucket_defaults::set_bucket_defaults;
 use crate::s3::auth::Caller;
 use crate::s3::call::{Call, Opened, unsigned};
 use crate::s3::error::{Result, error};
@@ -130,7 +130,7 @@ pub(in crate::s3) async fn create(
         // The bucket is private until these changes apply.
         Ok(_) => {
             let meta = call.node.meta().for_client(&call.context);
-            hide_new_bucket(&meta, call.actor(), &call.bucket).await?;
+            set_bucket_defaults(&meta, call.actor(), &call.bucket).await?;
             for setting in settings {
                 call.set(setting).await?;
             }

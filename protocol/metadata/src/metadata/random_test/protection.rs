@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
-use protocol_base::limits::HISTORY_QUOTA_FACTOR;
+use protocol_base::limits::{HISTORY_QUOTA_FACTOR, NEW_TRASH_MS};
 
 use super::accounts::{GroupModel, check_change};
 use super::side_tables::{multiparts, names, versions};
@@ -134,6 +134,18 @@ impl Change<'_> {
         let is_vacated = |it: &str| has_files(self.before, it) && !has_files(self.after, it);
         new.iter().any(|folder| !old.contains(folder))
             || old.iter().any(|folder| !new.contains(folder) && !is_vacated(folder))
+    }
+
+    /// From level 8, a bucket starts with a trash period exactly if it is native.
+    fn check_new_trash(&self) {
+        let Self { before, after, op, .. } = self;
+        let is_new = |name: &BucketName| !exists(before, name) && exists(after, name);
+        let stores_period = query::level(&after.map).unwrap() >= FeatureLevel(8)
+            && !matches!(op, Op::S3(S3Op::CreateBucket { .. }));
+        for name in BUCKETS.map(bucket).into_iter().filter(is_new) {
+            let period = trash::own_period(&after.map, &name).unwrap();
+            assert_eq!(period, stores_period.then_some(NEW_TRASH_MS), "{op:?}");
+        }
     }
 
     fn check_permissions(&self) {
@@ -296,6 +308,7 @@ fn run(seed: u64, level: FeatureLevel) -> Vec<(Op, bool)> {
             change.check_permissions();
             change.check_locks();
             change.check_quotas();
+            change.check_new_trash();
             if query::level(&world.map).unwrap() >= FeatureLevel::PRIVATE_DEFAULTS {
                 let is_new = |name: &BucketName| !exists(before, name) && exists(after, name);
                 permissions.private.extend(BUCKETS.map(bucket).into_iter().filter(is_new));

@@ -3,14 +3,14 @@
 use core::time::Duration;
 
 use protocol_base::WallTime;
-use protocol_base::limits::{CLOCK_TICK_MS, LIST_ROWS_MAX};
+use protocol_base::limits::{CLOCK_TICK_MS, LIST_ROWS_MAX, NEW_TRASH_MS};
 
 use super::rows::{self, BucketTrash};
 use super::scan::{Page, Scope, scan};
 use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::s3::{self, Expiration, LifecycleRule, Versioning};
 use crate::metadata::source::{ApplyError, Source, SourceError};
-use crate::metadata::value::{Due, ObjectVersion};
+use crate::metadata::value::{Bucket, Due, ObjectVersion};
 use crate::metadata::{keys, query, table};
 
 /// An object whose newest version is a delete marker.
@@ -35,6 +35,36 @@ pub fn period(source: &dyn Source, bucket: &BucketName) -> Result<u64, SourceErr
         Some(period) => Ok(period),
         None => Ok(query::settings(source)?.map_or(0, |settings| settings.grace_ms)),
     }
+}
+
+/// Returns whether a bucket is native and has no period of its own, so that the grace period applies.
+pub fn lacks_period(source: &dyn Source, bucket: &BucketName) -> Result<bool, SourceError> {
+    Ok(own_period(source, bucket)?.is_none()
+        && s3::query::config(source, bucket)?.versioning == Versioning::Native)
+}
+
+/// Returns at most `limit` buckets that [lack a period](lacks_period), and so keep deleted objects
+/// for less time than a new bucket. Cost: up to two reads for each of the first `examined` buckets.
+pub fn short_periods(
+    source: &dyn Source,
+    limit: usize,
+    examined: usize,
+) -> Result<Vec<BucketName>, SourceError> {
+    let (mut found, mut after) = (Vec::new(), None);
+    for _ in 0..examined.div_ceil(LIST_ROWS_MAX) {
+        let page = query::buckets(source, after.as_ref(), LIST_ROWS_MAX)?;
+        let Some(last) = page.last() else { break };
+        after = Some(last.name.clone());
+        for Bucket { name, .. } in page {
+            if found.len() < limit
+                && lacks_period(source, &name)?
+                && period(source, &name)? < NEW_TRASH_MS
+            {
+                found.push(name);
+            }
+        }
+    }
+    Ok(found)
 }
 
 /// Returns a page of a bucket's deleted objects. `now` is the wall time.

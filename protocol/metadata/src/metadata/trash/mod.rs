@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use super::name::{BucketName, ObjectKey, ObjectName};
 use super::precondition::Precondition;
 
-pub use deleted::{Deleted, list, own_period, period};
+pub use deleted::{Deleted, lacks_period, list, own_period, period, short_periods};
 pub use history::{RevertAction, RevertStep, check_revertible, has_expired_history, plan};
 pub use scan::{Page, Scope};
 pub use trail::version_with;

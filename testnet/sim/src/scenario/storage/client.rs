@@ -63,6 +63,7 @@ pub(super) async fn populate(cluster: &Cluster) -> bool {
         ("admin", restricted("bob")),
         ("admin", restricted("eve")),
         ("ann", Op::CreateBucket { name: bucket("native") }),
+        ("ann", crate::scenario::operator::short_trash(bucket("native"))),
         ("bob", s3_bucket("plain", false)),
         ("ann", s3_bucket("versioned", false)),
         ("ann", Op::S3(S3Op::ConfigureBucket { name: bucket("versioned"), change })),

@@ -111,7 +111,8 @@ fn equip(world: &World, host: &Host, prng: &mut Prng) {
 async fn create_buckets(host: &Host) -> bool {
     let creations =
         [INDEXED, TOGGLED, EMPTY].map(|it| Op::CreateBucket { name: documents::bucket(it) });
-    for op in creations.into_iter().chain([set_indexed(INDEXED, true)]) {
+    let periods = [INDEXED, TOGGLED].map(|it| operator::short_trash(documents::bucket(it)));
+    for op in creations.into_iter().chain(periods).chain([set_indexed(INDEXED, true)]) {
         if host.call(TIMEOUT, |node| propose(node, op)).await != Some(Ok(())) {
             return false;
         }

@@ -17,7 +17,7 @@ use testnet_sim::scenario::requests::actor;
 
 use super::{
     BUCKET, File, ONE_LEAF, THREE_LEAVES, assert_readable, body, change, class, coded_files,
-    gateway, is_leader, name, on_peers, propose, put, put_as, random, read, restart, running,
+    delete, gateway, is_leader, name, on_peers, put, put_as, random, read, restart, running,
     set_class, settle, stop, wait_until,
 };
 
@@ -192,9 +192,7 @@ fn block_in_three_classes_is_stored_and_freed_in_each() {
             for node in running(cluster) {
                 assert_readable(&node, &files).await;
             }
-            let (name, precondition) = (name(bucket, "key"), Default::default());
-            let delete = Op::Delete { bucket: name.bucket, key: name.key, precondition };
-            propose(cluster, delete).await.unwrap();
+            delete(cluster, name(bucket, "key")).await;
         }
         settle(cluster).await;
         assert_eq!(classes.map(held), [0; 3]);

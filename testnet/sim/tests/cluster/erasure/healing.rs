@@ -10,17 +10,15 @@ use node_services::meta::recovery::{self, Survivor};
 use protocol_api::FsckState;
 use protocol_base::level::FeatureLevel;
 use protocol_metadata::backup::BackupDecoder;
-use protocol_metadata::metadata::{
-    BucketSetting, ControlOp, Member, ObjectName, Op, SettingOp, Source, query,
-};
+use protocol_metadata::metadata::{BucketSetting, ControlOp, Member, Op, SettingOp, Source, query};
 use testnet_sim::CrashKind;
 use testnet_sim::scenario::cluster::Cluster;
 use testnet_sim::scenario::holdings::holders;
 use testnet_sim::scenario::operator;
 
 use super::{
-    BUCKET, ONE_LEAF, THREE_LEAVES, TIMEOUT, assert_readable, coded_files, gateway, name, on_peers,
-    propose, put, put_as, restart, running, set_class, settle, stop,
+    BUCKET, ONE_LEAF, THREE_LEAVES, TIMEOUT, assert_readable, coded_files, delete, gateway, name,
+    on_peers, propose, put, put_as, restart, running, set_class, settle, stop,
 };
 use crate::cluster::helpers::{join, wait_until};
 
@@ -37,10 +35,6 @@ async fn lose_all_blocks(cluster: &Cluster) {
 async fn fsck(cluster: &Cluster) -> Vec<FsckState> {
     let page = gateway(cluster).fsck(None, None, 100).await.unwrap();
     page.problems.iter().map(|problem| problem.state).collect()
-}
-
-async fn delete(cluster: &Cluster, ObjectName { bucket, key }: ObjectName) {
-    propose(cluster, Op::Delete { bucket, key, precondition: Default::default() }).await.unwrap();
 }
 
 /// What tells the cluster that the content needs its references back.

@@ -24,7 +24,7 @@ use protocol_metadata::metadata::{BucketName, ClassOp, ObjectKey, ObjectName, Op
 use testnet_sim::scenario::cluster::{Cluster, Host};
 use testnet_sim::scenario::plan::Plan;
 use testnet_sim::scenario::requests::actor;
-use testnet_sim::scenario::{garbage, holdings};
+use testnet_sim::scenario::{garbage, holdings, operator};
 use testnet_sim::{CrashKind, SimEnv};
 
 use super::helpers::{change, is_leader, on_cluster, put_object, read, running, wait_until};
@@ -99,6 +99,12 @@ async fn put(cluster: &Cluster, key: &str, len: usize) -> File {
 
 async fn propose(cluster: &Cluster, op: Op) -> Result<(), Fault> {
     gateway(cluster).meta().propose(op, actor(), TIMEOUT).await.map(drop)
+}
+
+/// Deletes an object, so that it is purged after the grace period.
+async fn delete(cluster: &Cluster, ObjectName { bucket, key }: ObjectName) {
+    propose(cluster, operator::short_trash(bucket.clone())).await.unwrap();
+    propose(cluster, Op::Delete { bucket, key, precondition: Default::default() }).await.unwrap();
 }
 
 async fn set_class(cluster: &Cluster, bucket: &str, text: &str) {

@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use protocol_metadata::metadata::{ObjectName, Op};
 use testnet_sim::scenario::holdings::holders;
 use testnet_sim::scenario::plan::Plan;
 
 use super::{
-    BUCKET, assert_readable, class, gateway, name, plain, propose, put, put_as, random, running,
+    BUCKET, assert_readable, class, delete, gateway, name, plain, put, put_as, random, running,
     set_class, settle,
 };
 use crate::cluster::helpers::on_cluster;
@@ -36,9 +35,7 @@ fn conversion_waits_for_space_without_taking_any() {
         }
         put_as(cluster, name("other", "upload"), random(cluster, 1 << 20), false).await;
 
-        let ObjectName { bucket, key } = name("other", "filler");
-        let delete = Op::Delete { bucket, key, precondition: Default::default() };
-        propose(cluster, delete).await.unwrap();
+        delete(cluster, name("other", "filler")).await;
         settle(cluster).await;
         assert_readable(&gateway(cluster), &files).await;
         cluster.world.clock().sleep(Duration::from_secs(3)).await;

@@ -1,6 +1,6 @@
 //! Creates homes, and keeps their rows consistent with users and buckets.
 
-use protocol_base::limits::{BUCKETS_MAX, HOME_TRASH_MS};
+use protocol_base::limits::{BUCKETS_MAX, NEW_TRASH_MS};
 
 use crate::metadata::apply::step::{Privilege, Step, Stop, check_limit, invalid};
 use crate::metadata::command::Op;
@@ -8,7 +8,6 @@ use crate::metadata::feature;
 use crate::metadata::name::{BucketName, UserName};
 use crate::metadata::refusal::{Bounded, Refusal};
 use crate::metadata::setting::SettingRefusal;
-use crate::metadata::trash::rows::{self as trash_rows, BucketTrash};
 use crate::metadata::value::{Bucket, Role, User};
 use crate::metadata::{home, keys, query};
 
@@ -104,9 +103,7 @@ impl Step<'_> {
 
     pub(super) fn insert_home(&mut self, user: &UserName, name: &BucketName) -> Result<(), Stop> {
         self.insert_bucket(name, user.clone())?;
-        let trash =
-            BucketTrash { keep_ms: Some(HOME_TRASH_MS), ..BucketTrash::of(&self.draft, name)? };
-        self.set(trash_rows::bucket(name), &trash)?;
+        self.store_trash_period(name, Some(NEW_TRASH_MS))?;
         self.set_index_contents(name, true)?;
         self.set_thin_history(name, self.level()? >= feature::THINNING)?;
         self.make_private(name)?;

@@ -1,6 +1,6 @@
 //! Creates, changes and removes buckets.
 
-use protocol_base::limits::{BUCKETS_MAX, KEEP_VERSIONS_MAX};
+use protocol_base::limits::{BUCKETS_MAX, KEEP_VERSIONS_MAX, NEW_TRASH_MS};
 
 use crate::metadata::accounts::AccountRefusal;
 use crate::metadata::apply::step::{Privilege, Step, Stop, check_limit, invalid};
@@ -47,7 +47,11 @@ impl Step<'_> {
             Privilege::System => UserName::admin(),
             Privilege::Admin(user) | Privilege::User(user) => user.clone(),
         };
-        self.insert_bucket(name, owner)
+        self.insert_bucket(name, owner)?;
+        if self.level()? >= feature::NEW_TRASH {
+            self.store_trash_period(name, Some(NEW_TRASH_MS))?;
+        }
+        Ok(())
     }
 
     pub(crate) fn insert_bucket(&mut self, name: &BucketName, owner: UserName) -> Result<(), Stop> {

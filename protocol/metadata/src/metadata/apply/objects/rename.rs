@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use protocol_base::limits::{HOME_TRASH_MS, MOVE_VERSIONS_MAX};
+use protocol_base::limits::{MOVE_VERSIONS_MAX, NEW_TRASH_MS};
 
 use super::object::{NewVersion, check, no_object};
 use super::upload::Release;
@@ -70,7 +70,7 @@ impl Step<'_> {
         if would_expose && let Some(purge) = trash::deadline(&self.draft, &from.bucket, &from.key)?
         {
             let due = Due::Object { bucket: from.bucket.clone(), key: from.key.clone() };
-            self.add_due(due, purge.max(self.cluster_time().after_millis(HOME_TRASH_MS)))?;
+            self.add_due(due, purge.max(self.cluster_time().after_millis(NEW_TRASH_MS)))?;
         }
         let outcome = self.write(&target, &to.key, new, attributes)?;
         if self.level()? >= feature::SAVE_TIMES {

@@ -57,6 +57,14 @@ impl Step<'_> {
                 }
             }
         }
+        self.store_trash_period(name, keep_ms)
+    }
+
+    pub(crate) fn store_trash_period(
+        &mut self,
+        name: &BucketName,
+        keep_ms: Option<u64>,
+    ) -> Result<(), Stop> {
         let trash = BucketTrash { keep_ms, ..BucketTrash::of(&self.draft, name)? };
         Ok(self.set(rows::bucket(name), &trash)?)
     }

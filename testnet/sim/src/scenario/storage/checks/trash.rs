@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use protocol_base::limits::HOME_TRASH_MS;
-use protocol_metadata::metadata::s3::{Version, Versioning};
+use protocol_base::limits::NEW_TRASH_MS;
+use protocol_metadata::metadata::s3::{S3Op, Version, Versioning};
 use protocol_metadata::metadata::trash::TrashOp;
 use protocol_metadata::metadata::{BucketSetting, ObjectName, Op, SettingOp};
 
@@ -43,10 +43,10 @@ pub(super) fn restores(change: &Change<'_>) -> Result<(), String> {
 pub(super) fn periods(change: &Change<'_>) -> Result<(), String> {
     for name in change.after.buckets.keys() {
         let mut expected = change.before.own_period(name);
-        if change.after.homes.values().any(|home| home == name)
-            && !change.before.buckets.contains_key(name)
-        {
-            expected = Some(Duration::from_millis(HOME_TRASH_MS));
+        let is_native = change.after.homes.values().any(|home| home == name)
+            || !matches!(change.command.op, Op::S3(S3Op::CreateBucket { .. }));
+        if is_native && !change.before.buckets.contains_key(name) {
+            expected = Some(Duration::from_millis(NEW_TRASH_MS));
         }
         if let Op::Setting(SettingOp::Bucket { name: target, setting }) = &change.command.op
             && let BucketSetting::KeepDeleted(period) = setting

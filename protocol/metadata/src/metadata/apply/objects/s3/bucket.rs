@@ -6,7 +6,6 @@ use protocol_base::limits::S3_RULES_MAX;
 use serde::Serialize;
 
 use crate::metadata::apply::step::{Step, Stop, invalid};
-use crate::metadata::home;
 use crate::metadata::name::{BucketName, Label};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::policy::{Acl, Operation};
@@ -14,6 +13,7 @@ use crate::metadata::s3::keys::Section;
 use crate::metadata::s3::{
     BucketChange, BucketConfig, CorsRule, LifecycleRule, S3Refusal, Versioning, query,
 };
+use crate::metadata::{feature, home};
 
 impl Step<'_> {
     pub(super) fn create_s3_bucket(
@@ -35,6 +35,10 @@ impl Step<'_> {
             (false, true) => Versioning::Enabled,
             (false, false) => Versioning::Unversioned,
         };
+        // Only a native bucket has a trash.
+        if !is_home && self.level()? >= feature::NEW_TRASH {
+            self.store_trash_period(name, None)?;
+        }
         let config = BucketConfig {
             versioning,
             object_lock,
