@@ -54,6 +54,7 @@ def main(suite: Suite) -> None:
     run("rclone", "copy", ":s3:restic", repository)
     for source, target in [(tree, ":s3:tree"), (repository, ":s3:restic")]:
         run("rclone", "copy", "--transfers=16", "--ignore-times", source, target)
+    cluster.shoal("bucket", "create", "markers", "--keep-deleted", "default")
     for name in ["deleted", "forgotten"]:
         (suite.directory / name).write_text(f"the marker that is {name}")
         cluster.shoal("upload", suite.directory / name, "--to", f"shoal://markers/{name}")

@@ -168,5 +168,5 @@ def test_labels_under_object_lock(fixture: Fixture) -> None:
 
 
 def test_short_trash_period(fixture: Fixture) -> None:
-    fixture.cluster.shoal("bucket", "create", fixture.bucket)
+    fixture.cluster.shoal("bucket", "create", fixture.bucket, "--keep-deleted", "1h")
     assert "--keep-deleted 30d" in fixture.computer("laptop").sync().stderr

@@ -12,6 +12,7 @@ use super::fsck::all_replicated;
 use super::heal::REPAIR_TIMEOUT;
 use super::members::drain;
 use super::outcome::call;
+use super::requests::create_with_short_trash;
 use super::wait::{eventually_within, until};
 use crate::content::Content;
 use crate::harness::UpOptions;
@@ -35,6 +36,7 @@ async fn rebuild(ctx: &Ctx, replicas: u8) -> anyhow::Result<()> {
     let options = UpOptions::peers(3).replicas(replicas).flags(&["--grace", "1s"]);
     let mut cluster = ctx.start_cluster(&options).await?;
     let url = cluster.url("a1")?;
+    create_with_short_trash(&ctx.http, &url, "box").await?;
     let [shared, garbage] = [1, 2].map(|seed| Content { seed, size: LEAVES << 20 });
     // The segments name only the first owner of a block, which is deleted below.
     put(ctx, &url, "box/first", shared, "").await?;

@@ -42,3 +42,13 @@ pub(super) async fn look(http: &Http, url: &str, name: &str) -> anyhow::Result<O
     let url = format!("{}?meta", object_url(url, name));
     send(http.request(Method::GET, &url)).await?.expect(200)?.document()
 }
+
+/// Creates a bucket that keeps deleted objects only for the grace period, so that their space returns.
+pub(super) async fn create_with_short_trash(
+    http: &Http,
+    url: &str,
+    bucket: &str,
+) -> anyhow::Result<()> {
+    let request = http.request(Method::PUT, &format!("{url}/api/v1/buckets/{bucket}"));
+    send(request.json(&serde_json::json!({ "keep_deleted_ms": 0 }))).await?.expect(201).map(drop)
+}

@@ -11,7 +11,7 @@ use reqwest::Method;
 use super::context::{Ctx, TestCluster};
 use super::fsck::all_replicated;
 use super::outcome::send;
-use super::requests::{get, object_url, put};
+use super::requests::{create_with_short_trash, get, object_url, put};
 use super::scale::scaled;
 use super::wait::{TIMEOUT, eventually, until};
 use crate::content::Content;
@@ -38,6 +38,7 @@ const RECLAIM_TIMEOUT: Duration = TIMEOUT;
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     on_request(ctx).await.context("on request")?;
     let cluster = ctx.start_cluster(&UpOptions::default().flags(&["--grace", GRACE])).await?;
+    create_with_short_trash(&ctx.http, &cluster.url("a0")?, "space").await?;
     let large = ObjectSet {
         seed: 0x10000,
         objects: scaled(LARGE[0], LARGE[1]),

@@ -54,6 +54,9 @@ async fn load_and_free(net: &Testnet, objects: u32) -> anyhow::Result<Freeing> {
     progress(&format!("deferred: storing {objects} objects to delete"));
     dataset::wait_for_voters(&http, &dataset::urls(net)).await?;
     idle::load(&http, net, objects).await?;
+    let bucket = format!("{}/api/v1/buckets/idle", dataset::urls(net)[0]);
+    let short_trash = serde_json::json!({ "keep_deleted_ms": 0 });
+    http.request(Method::PATCH, &bucket).json(&short_trash).send().await?.error_for_status()?;
     until_quiet(net, TIMEOUT).await?;
 
     let cpu_s = || -> anyhow::Result<f64> {

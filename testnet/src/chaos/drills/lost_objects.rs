@@ -51,7 +51,7 @@ pub(in crate::chaos) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     for (seed, file) in (0..).zip(["draft", "final", "deleted", "gone"]) {
         fs::write(site.files().join(file), Content { seed, size: SIZE }.slice(0, SIZE))?;
     }
-    in_each_bucket(&site, &["bucket create @ --class 2+1"]).await?;
+    in_each_bucket(&site, &["bucket create @ --class 2+1 --keep-deleted default"]).await?;
     for line in [
         "cluster config --grace 1s",
         "bucket set trash --keep-deleted 30d",
@@ -76,7 +76,7 @@ pub(in crate::chaos) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     shoal(&site, "upload final --to shoal://spare/final", 0).await?;
     let report = shoal(&site, "fsck --delete-lost", 0).await?;
     ensure!(report.contains("Removed 7 of the 7 lost"), "{report}");
-    for line in ["rm spare/final", "gc --resume"] {
+    for line in ["bucket set spare --keep-deleted default", "rm spare/final", "gc --resume"] {
         shoal(&site, line, 0).await?;
     }
 

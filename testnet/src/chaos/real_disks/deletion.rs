@@ -14,7 +14,7 @@ use super::pool::{POOL_BYTES, Pool};
 use crate::chaos::context::Ctx;
 use crate::chaos::outcome::send;
 use crate::chaos::peer::Peer;
-use crate::chaos::requests::{object, put};
+use crate::chaos::requests::{create_with_short_trash, object, put};
 use crate::chaos::scale::scaled;
 use crate::chaos::wait::until;
 use crate::content::Content;
@@ -36,6 +36,7 @@ pub(in crate::chaos) async fn run(ctx: &Ctx, file_system: FileSystem) -> anyhow:
         disk.leave(FREE_BYTES)?;
         let mut peer = Peer::on(&disk)?;
         peer.start(&ctx.http, &["--grace=1s"]).await?;
+        create_with_short_trash(&ctx.http, &peer.url(), "small").await?;
         let mut kept = Vec::new();
         let rounds = scaled(2, 5);
         for round in 1..=rounds {

@@ -78,7 +78,7 @@ impl<'a> Site<'a> {
     }
 
     async fn test(&self) -> anyhow::Result<()> {
-        self.shoal(0, "bucket create home").await?.expect(0)?;
+        self.shoal(0, "bucket create home --keep-deleted default").await?.expect(0)?;
         match self.disks.len() {
             2 => drop(self.shoal(0, "cluster config --degraded-writes true").await?.expect(0)?),
             3 => drop(self.shoal(0, "bucket set home --class 2+1").await?.expect(0)?),

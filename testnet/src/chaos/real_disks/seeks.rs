@@ -217,7 +217,7 @@ impl Site {
     }
 
     async fn upload(&mut self, size: u64, class: &str) -> anyhow::Result<()> {
-        self.shoal(&format!("bucket create home --class {class}")).await?;
+        self.shoal(&format!("bucket create home --class {class} --keep-deleted default")).await?;
         let url = self.machines[0].peer.url();
         for seed in 0..u32::try_from(size.div_ceil(FILE_BYTES).max(2))? {
             let (name, content) = (format!("home/{seed}"), Content { seed, size: FILE_BYTES });

@@ -62,7 +62,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let mut cluster = ctx.start_cluster(&UpOptions::default().flags(&flags)).await?;
     let urls = cluster.urls();
     let bucket = format!("{}/api/v1/buckets/{BUCKET}", urls[0]);
-    let settings = serde_json::json!({ "keep_versions": 1 });
+    let settings = serde_json::json!({ "keep_versions": 1, "keep_deleted_ms": 0 });
     send(ctx.http.request(Method::PUT, &bucket).json(&settings)).await?.expect(201)?;
     let world = Arc::new(World::new(&ctx.http, urls, scaled(OBJECTS[0], OBJECTS[1])));
     create_all(&world).await?;

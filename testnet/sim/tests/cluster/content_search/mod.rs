@@ -59,6 +59,7 @@ fn on_library(seed: u64, test: impl AsyncFnOnce(&Library)) {
         let library = Library { cluster, extractor, indexes };
         for name in ["docs", "other"] {
             library.commit(Op::CreateBucket { name: bucket(name) }).await;
+            library.commit(operator::short_trash(bucket(name))).await;
         }
         library.set_indexed("docs", true).await;
         library.settle().await;
