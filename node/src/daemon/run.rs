@@ -118,14 +118,7 @@ pub(crate) async fn run(config: Config, config_file: Option<&Path>) -> anyhow::R
     let handler = |kind| signal(kind).context("cannot install signal handlers");
     let signals = [handler(SignalKind::terminate())?, handler(SignalKind::interrupt())?];
     let listeners = Listeners { http, native, health, s3, website };
-    let (stop, server) = servers::start(
-        &api,
-        &config,
-        config_file.is_some(),
-        listeners,
-        budget,
-        certificate.as_ref(),
-    );
+    let (stop, server) = servers::start(&api, &config, listeners, budget, certificate.as_ref());
     info!(
         cluster = %node.cluster(),
         peer = %node.peers().view().own(),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use futures::future::{join_all, join3};
-use node_api::config::{Config, Source};
+use node_api::config::Config;
 use node_api::http::{self, AdminSocket, Api, HealthSocket, RouterOptions, ServerCertificate};
 use node_drivers::disk::RealDisk;
 use node_drivers::env::real::RealEnv;
@@ -48,7 +48,6 @@ pub(super) fn new_api(
 pub(super) fn start(
     api: &Arc<Api>,
     config: &Config,
-    has_config_file: bool,
     Listeners { http, native, health, s3, website }: Listeners,
     budget: FileBudget,
     certificate: Option<&ServerCertificate>,
@@ -79,13 +78,10 @@ pub(super) fn start(
     let routers =
         http::routers(Arc::clone(api), router_options, &config.s3.domains, &config.website_domains);
     let mut socket_server = None;
-    // These are the two ways in which a client finds the data directory.
-    if has_config_file || matches!(config.sources.get("data-dir"), Some(Source::Environment(_))) {
-        match AdminSocket::bind(&config.settings.data_dir) {
-            Ok(socket) => socket_server = Some(socket.serve(routers.native.clone(), stop.clone())),
-            Err(err) => {
-                warn!(target: run::LOG_TARGET, err = %err, "cannot create admin.sock; clients on this machine must log in")
-            }
+    match AdminSocket::bind(&config.settings.data_dir) {
+        Ok(socket) => socket_server = Some(socket.serve(routers.native.clone(), stop.clone())),
+        Err(err) => {
+            warn!(target: run::LOG_TARGET, err = %err, "cannot create admin.sock; clients on this machine must log in")
         }
     }
     let listeners = [Some(native), s3, website];

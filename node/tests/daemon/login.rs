@@ -166,3 +166,14 @@ fn a_login_through_one_peer_survives_its_loss() {
     let shared = laptop.retry(&others[0], "share create box/file");
     assert!(shared.starts_with("https://files.example/s/"), "{shared}");
 }
+
+#[test]
+fn a_peer_that_was_started_with_a_flag_is_administered_through_its_data_directory() {
+    let laptop = Laptop::new();
+    let daemon = Daemon::start(laptop.home.path(), "true", &[]);
+    daemon.retry("GET /readyz", "");
+    // Without the socket, the client would contact whatever listens at its default endpoint.
+    assert!(laptop.home.path().join("data/admin.sock").exists());
+    let output = laptop.command("user ls").env("SHOAL_DATA_DIR", "data").output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+}
