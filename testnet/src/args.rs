@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::{Args as ClapArgs, Parser, Subcommand};
+use protocol_api::doctor::text::shell_word;
 use shoal_testnet::harness::{Line, Testnet, UpOptions};
 use tokio::runtime::Runtime;
 
@@ -147,6 +148,7 @@ impl Args {
                     return Err(error);
                 }
                 runtime.block_on(status(&net));
+                print_client_settings(&net);
             }
             Command::Kill(args) => Testnet::load(&args.network.dir)?.kill(&args.node)?,
             Command::Pause(args) => Testnet::load(&args.network.dir)?.pause(&args.node)?,
@@ -183,6 +185,20 @@ async fn observe(net: &Testnet) -> anyhow::Result<()> {
         println!("Grafana is not installed, so only Prometheus was started");
     }
     Ok(())
+}
+
+/// Prints the shell commands that point `shoal` at each cluster, as its administrator.
+fn print_client_settings(net: &Testnet) {
+    for cluster in &net.state().clusters {
+        let Some((node, token)) = cluster.nodes.first().zip(cluster.admin_token.as_ref()) else {
+            continue;
+        };
+        println!("\nTo use cluster {} with `shoal`:", cluster.name);
+        println!("  export SHOAL_ENDPOINT={} SHOAL_TOKEN={token}", node.http);
+        if let Some(path) = net.ca_cert() {
+            println!("  export SHOAL_CA_CERT={}", shell_word(&path.to_string_lossy()));
+        }
+    }
 }
 
 async fn status(net: &Testnet) {

@@ -22,6 +22,21 @@ fn up_works_with_private_metrics() {
     assert_eq!(status.matches("sees 2 of 2 alive").count(), 2, "{status}");
 }
 
+#[test]
+fn up_prints_the_lines_that_make_the_client_work() {
+    let dir = tempfile::tempdir().unwrap();
+    let status = testnet(dir.path(), "up --dir a'net --nodes 1 --replicas 1 --tls");
+    let exports = Vec::from_iter(status.lines().filter(|line| line.starts_with("  export ")));
+    let script = format!("{}\ncd / && \"$0\" user ls", exports.join("\n"));
+    let shoal = Path::new(env!("CARGO_BIN_EXE_testnet")).with_file_name("shoal");
+    let mut shell = Command::new("/bin/sh");
+    // Without these lines, the client would contact whatever listens at its default endpoint.
+    shell.env_clear().env("HOME", dir.path()).arg("-c").arg(script).arg(shoal);
+    let output = (exports.len() == 2).then(|| shell.output().unwrap());
+    testnet(dir.path(), "down --dir a'net");
+    assert!(output.as_ref().is_some_and(|it| it.status.success()), "{status}\n{output:?}");
+}
+
 #[cfg(feature = "fault-tests")]
 #[test]
 fn skipped_scenarios_fail_the_run_unless_they_are_allowed() {
