@@ -9,6 +9,7 @@ use super::daemon::{Daemon, Expect, User, eventually};
 use super::people::set_list_people;
 use super::policy_documents::deny;
 use super::s3_client::S3;
+use super::trash::shoal;
 
 /// Shares `BUCKET/KEY` with a user, and returns the id.
 pub(super) async fn share(giver: &User<'_>, name: &str, user: &str, access: &str) -> String {
@@ -373,5 +374,27 @@ async fn an_upload_to_a_drop_box_outlasts_a_handover_unless_its_user_was_disable
         upload.read_to_end(&mut Vec::new()).await.unwrap();
         let stored = daemon.admin("GET /api/v1/objects/box/in/a").expect(status).await;
         assert_eq!(stored.body == "x", !is_disabled);
+    }
+}
+
+#[tokio::test]
+async fn a_share_and_a_grant_each_name_the_command_that_does_the_other() {
+    let daemon = Daemon::start(&[]).await;
+    daemon.restricted("ann").await;
+    daemon.put("lab/docs/plan", "plan").await;
+    for (access, granted, shared) in [("read", " --read", ""), ("write", " --write", " --write")] {
+        let share = json!({ "bucket": "lab", "key": "", "user": "ann", "access": access });
+        for (line, body, command) in [
+            ("POST /api/v1/file-grants", share, format!("grant lab --user=ann{granted}")),
+            (
+                "PUT /api/v1/grants/lab%2Fdocs%2F/ann",
+                json!({ "access": access }),
+                format!("share create lab/docs/ --user=ann{shared}"),
+            ),
+        ] {
+            let detail = daemon.admin(line).json(&body).expect(400).await.text("detail");
+            assert!(detail.ends_with(&format!("`shoal {command}`")), "{detail}");
+            shoal(&daemon, &command, 0).await;
+        }
     }
 }

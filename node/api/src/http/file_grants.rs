@@ -23,7 +23,7 @@ use protocol_metadata::metadata::{
 };
 use utoipa_axum::router::OpenApiRouter;
 
-use super::grants::{access_document, access_of, received_buckets};
+use super::grants::{access_document, access_of, received_buckets, recipient_option};
 use super::groups::group_name;
 use super::objects::name_of;
 use super::people::{display_names, resolve};
@@ -54,12 +54,6 @@ async fn create(
     headers: HeaderMap,
     Json(body): Json<api::CreateFileGrant>,
 ) -> Result<Json<api::FileGrantInfo>, Failure> {
-    if body.key.is_empty() {
-        return Err(Failure::invalid(
-            "key must name a file or folder; to share several files, put them in a folder and share that",
-        ));
-    }
-    let name = name_of(&body.bucket, &body.key)?;
     let recipient = match (&body.user, &body.group) {
         (Some(user), None) => Recipient::User(named(UserName::new(user))?),
         (None, Some(group)) => Recipient::Group(group_name(group)?),
@@ -67,6 +61,16 @@ async fn create(
             return Err(Failure::invalid("exactly one of user and group is required"));
         }
     };
+    if body.key.is_empty() {
+        let bucket = named(BucketName::new(&body.bucket))?;
+        let (who, access) = (recipient_option(&recipient), access_of(body.access));
+        let access = if access == Access::Read { "--read" } else { "--write" };
+        return Err(Failure::invalid(format!(
+            "a share must name a file or folder; to give access to the whole bucket, run \
+             `shoal grant {bucket} {who} {access}`"
+        )));
+    }
+    let name = name_of(&body.bucket, &body.key)?;
     let recipient = resolve(&api, &caller, recipient).await?;
     let ObjectName { bucket, key } = name.clone();
     let op = Op::from(PathGrantOp::Set { bucket, key, recipient, access: access_of(body.access) });

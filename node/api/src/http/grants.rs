@@ -6,6 +6,7 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
+use protocol_api::doctor::text::shell_word;
 use protocol_api::{self as api, GROUP_PREFIX, GrantAccess};
 use protocol_base::Fault;
 use protocol_metadata::metadata::accounts::{self, AccountRefusal, GroupGrant, GroupOp};
@@ -36,6 +37,14 @@ fn grantee_text(grantee: &Recipient) -> String {
     match grantee {
         Recipient::User(user) => user.to_string(),
         Recipient::Group(group) => format!("{GROUP_PREFIX}{group}"),
+    }
+}
+
+/// Returns the option that names a recipient in `shoal grant` and `shoal share create`.
+pub(super) fn recipient_option(recipient: &Recipient) -> String {
+    match recipient {
+        Recipient::User(user) => format!("--user={}", shell_word(user.as_str())),
+        Recipient::Group(group) => format!("--group={}", shell_word(group.as_str())),
     }
 }
 
@@ -151,6 +160,14 @@ pub(super) async fn set(
     headers: HeaderMap,
     Json(set): Json<api::SetGrant>,
 ) -> Result<Json<api::Grant>, Failure> {
+    if bucket.split_once('/').is_some_and(|(_, key)| !key.is_empty()) {
+        let (path, who) = (shell_word(&bucket), recipient_option(&parse_grantee(&user)?));
+        let access = if access_of(set.access) == Access::Read { "" } else { " --write" };
+        return Err(Failure::invalid(format!(
+            "a grant covers a whole bucket; to share a file or folder, run \
+             `shoal share create {path} {who}{access}`"
+        )));
+    }
     let bucket = named(BucketName::new(&bucket))?;
     let grantee = resolve(&api, &caller, parse_grantee(&user)?).await?;
     let access = access_of(set.access);
