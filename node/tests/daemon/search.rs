@@ -58,6 +58,18 @@ fn only_an_index_that_was_sealed_at_the_current_state_skips_the_comparison() {
 }
 
 #[test]
+fn a_search_finds_what_was_written_just_before() {
+    let dir = tempfile::tempdir().unwrap();
+    let daemon = restart(dir.path(), "true", &[], 1);
+    for written in 1..=10 {
+        put(&daemon, &format!("note-{written}"));
+        // On a slow machine, the search may give up waiting after two seconds.
+        let found = search(&daemon);
+        assert!(found["total"] == written || found["took_ms"].as_u64() >= Some(2_000), "{found}");
+    }
+}
+
+#[test]
 fn the_first_search_during_continuous_writes_finds_every_indexed_object() {
     let dir = tempfile::tempdir().unwrap();
     let daemon = Daemon::start(dir.path(), "true", &[]);

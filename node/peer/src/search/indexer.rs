@@ -75,7 +75,7 @@ impl<E: Env> Indexer<'_, E> {
             let mut delay = BATCH_DELAY;
             if let Err(err) = self.update().await {
                 self.changes.add(self.uncommitted.take());
-                self.progress.end_deferral();
+                self.progress.set_committed(None);
                 if !self.progress.stopping.is_cancelled() {
                     warn!(%err, "cannot update the search index; will retry");
                 }
@@ -103,7 +103,7 @@ impl<E: Env> Indexer<'_, E> {
         self.env.within(delay, self.progress.commit_wanted.notified()).await;
         if index.is_corrupt() {
             self.progress.status().is_built = false;
-            self.progress.end_deferral();
+            self.progress.set_committed(None);
             self.changes.add(Backlog::All);
             index.repair(self.env).await;
         }
@@ -123,7 +123,7 @@ impl<E: Env> Indexer<'_, E> {
                 // A non-member's search must not wait for a commit, because the delay would reveal
                 // private writes. Public objects are therefore committed at once.
                 let has_public = self.updater.reindex(names).await?;
-                if is_busy && !has_public && self.progress.try_defer(self.env.now()) {
+                if is_busy && !has_public && self.progress.may_defer(self.env.now()) {
                     self.updater.dates.note_indexed(false);
                     return Ok(());
                 }
@@ -138,7 +138,7 @@ impl<E: Env> Indexer<'_, E> {
         let mut status = self.progress.status();
         (status.is_built, status.waits_since) = (true, waits_since);
         drop(status);
-        self.progress.end_deferral();
+        self.progress.set_committed(Some(position));
         Ok(())
     }
 
@@ -149,7 +149,7 @@ impl<E: Env> Indexer<'_, E> {
         let position = self.updater.on_index(Index::position).await?;
         // The comparison would miss an uncommitted document whose object has since been deleted.
         self.updater.commit(position).await?;
-        self.progress.end_deferral();
+        self.progress.set_committed(None);
         tokio::select! {
             biased; // a comparison is too long to delay a shutdown
             () = self.progress.stopping.cancelled() => {

@@ -1,12 +1,14 @@
 //! The state that searches share with the indexer, and the rule for deferring a commit.
 //!
 //! A commit syncs every file of a new segment, which competes with the syncs of client writes. The
-//! indexer therefore defers commits while there are no searches. The next search waits for one.
+//! indexer therefore batches changes, and defers commits while there are no searches. A search asks
+//! for a commit and waits for it, so that it finds what was written just before.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use node_runtime::env::Env;
+use node_services::meta::Meta;
 use protocol_base::Instant;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -14,10 +16,10 @@ use tokio_util::sync::CancellationToken;
 /// The longest that a change waits for a deferred commit.
 const DEFER_MAX: Duration = Duration::from_secs(10);
 
-/// No commit is deferred for this long after a search, so only the first of a series waits.
+/// No commit is deferred for this long after a search, so later ones have less to wait for.
 const SEARCH_ACTIVE: Duration = Duration::from_secs(60);
 
-/// How long a search waits for a deferred commit. It then uses the last one and reports its age.
+/// How long a search waits for a commit. It then uses the last one and reports its age.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The freshness of the local index.
@@ -28,15 +30,17 @@ pub(super) struct IndexStatus {
     /// When the oldest change arrived that is not yet searchable.
     pub(super) waits_since: Option<Instant>,
     searched_at: Option<Instant>,
-    is_deferred: bool,
+    /// The log position that the last commit covers. `None` during a comparison and after a failure,
+    /// when the next commit is too far off to wait for.
+    committed: Option<u64>,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct IndexProgress {
     status: Mutex<IndexStatus>,
-    /// Signalled by a search that waits for a deferred commit.
+    /// Signalled by a search that waits for a commit.
     pub(super) commit_wanted: Notify,
-    deferral_ended: Notify,
+    commit_ended: Notify,
     /// Cancelled once Raft has stopped.
     pub(super) stopping: CancellationToken,
     /// Cancelled once the indexer has ended.
@@ -49,37 +53,40 @@ impl IndexProgress {
         self.status.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Defers a commit if that is allowed, and returns whether it did.
-    pub(super) fn try_defer(&self, now: Instant) -> bool {
-        let mut status = self.status();
-        let may_defer = status.is_built
+    /// Returns whether a commit may be deferred.
+    pub(super) fn may_defer(&self, now: Instant) -> bool {
+        let status = self.status();
+        status.committed.is_some()
             && status.waits_since.is_some_and(|since| now.since(since) < DEFER_MAX)
-            && status.searched_at.is_none_or(|at| now.since(at) >= SEARCH_ACTIVE);
-        status.is_deferred |= may_defer;
-        may_defer
+            && status.searched_at.is_none_or(|at| now.since(at) >= SEARCH_ACTIVE)
     }
 
-    /// Releases the searches that wait for a commit, because it has finished or failed.
-    pub(super) fn end_deferral(&self) {
-        self.status().is_deferred = false;
-        self.deferral_ended.notify_waiters();
+    /// Records the position of a commit, or that none is near, and wakes the searches that wait.
+    pub(super) fn set_committed(&self, position: Option<u64>) {
+        self.status().committed = position;
+        self.commit_ended.notify_waiters();
     }
 
-    /// Waits until a search would see what it could have seen without deferred commits.
-    pub(super) async fn prepare_search(&self, env: &impl Env) {
-        // Create the future first, so that it sees a commit that ends right after the check.
-        let ended = self.deferral_ended.notified();
-        if self.note_search(env.now()) {
-            self.commit_wanted.notify_one();
-            env.within(COMMIT_TIMEOUT, ended).await;
-        }
-    }
-
-    /// Records a search, and returns whether a commit is deferred.
-    fn note_search(&self, now: Instant) -> bool {
-        let mut status = self.status();
-        status.searched_at = Some(now);
-        status.is_deferred
+    /// Waits until the index has every change that this peer has applied so far.
+    pub(super) async fn prepare_search<E: Env>(&self, meta: &Meta<E>) {
+        let (env, applied) = (meta.env(), meta.applied());
+        self.status().searched_at = Some(env.now());
+        let caught_up = async {
+            loop {
+                // Create the future first, so that it sees a commit that ends right after the check.
+                let ended = self.commit_ended.notified();
+                // The indexer sets `waits_since` before it takes the changes, so read them first.
+                let has_changes = !meta.changed_objects().is_empty();
+                let IndexStatus { waits_since, committed, .. } = *self.status();
+                let is_behind = committed.is_some_and(|position| position < applied);
+                if !(is_behind && (has_changes || waits_since.is_some())) {
+                    return;
+                }
+                self.commit_wanted.notify_one();
+                ended.await;
+            }
+        };
+        env.within(COMMIT_TIMEOUT, caught_up).await;
     }
 }
 
@@ -94,18 +101,16 @@ mod tests {
         let progress = IndexProgress::default();
         let start = Instant::from_nanos(0);
         progress.status().waits_since = Some(start);
-        assert!(!progress.try_defer(start), "the first update is committed");
-        progress.status().is_built = true;
-        assert!(progress.try_defer(start));
-        assert!(!progress.try_defer(start.after(DEFER_MAX)));
+        assert!(!progress.may_defer(start), "the first update is committed");
+        progress.set_committed(Some(1));
+        assert!(progress.may_defer(start));
+        assert!(!progress.may_defer(start.after(DEFER_MAX)));
 
-        assert!(progress.note_search(start), "a search waits for the deferred commit");
-        assert!(!progress.try_defer(start));
-        progress.end_deferral();
-        assert!(!progress.note_search(start));
+        progress.status().searched_at = Some(start);
+        assert!(!progress.may_defer(start));
 
         let later = start.after(SEARCH_ACTIVE);
         progress.status().waits_since = Some(later);
-        assert!(progress.try_defer(later));
+        assert!(progress.may_defer(later));
     }
 }

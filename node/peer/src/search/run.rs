@@ -94,7 +94,7 @@ impl Search {
         }
         let begun = context.env.now();
         let wall = context.env.wall();
-        self.progress.prepare_search(&context.env).await;
+        self.progress.prepare_search(&context.meta).await;
         let selection = (request.contents != ContentScope::Off)
             .then(|| BucketSelection::of_query(visible.clone(), &request.query));
         let read = context.meta.read(Freshness::Local, move |state| {

@@ -25,6 +25,7 @@ impl Search {
         context: &SearchContext<E>,
         filter: TimelineFilter,
     ) -> Result<TimelineCounts, Fault> {
+        self.progress.prepare_search(&context.meta).await;
         self.query_dates(&context.env, move |index| index.timeline_counts(&filter)).await
     }
 
@@ -36,6 +37,7 @@ impl Search {
         after: Option<TimelinePosition>,
         limit: usize,
     ) -> Result<TimelinePage, Fault> {
+        self.progress.prepare_search(&context.meta).await;
         let list = move |index: &Index| index.timeline_page(&filter, after, limit);
         let page = self.query_dates(&context.env, list).await?;
         let current = context.meta.read(Freshness::Local, move |state| {
@@ -82,7 +84,6 @@ impl Search {
     ) -> Result<T, Fault> {
         let index = self.index.clone().ok_or_else(no_index)?;
         let _open = admit(&self.open)?;
-        self.progress.prepare_search(env).await;
         let permit = Arc::clone(&self.running).acquire_owned().await;
         let run = move || {
             let _permit = permit;
