@@ -152,6 +152,42 @@ async fn folders_are_hits_and_pages_make_up_the_list() {
 }
 
 #[tokio::test]
+async fn a_search_in_a_folder_counts_everything_there_and_nothing_else() {
+    let daemon = Daemon::start(&[]).await;
+    let (admin, ann) = (admin(&daemon), daemon.restricted("ann").await);
+    let bob = daemon.restricted("bob").await;
+    let inside = Vec::from_iter((0..30).map(|number| format!("polls/old/{number}.csv")));
+    let others = ["polls.csv", "polls/top.csv", "polls0/1.csv", "polls/older/1.csv", "top -b.csv"];
+    let keys = others.into_iter().chain(inside.iter().map(String::as_str));
+    store(&ann, "lab", &Vec::from_iter(keys.map(|key| (key, "walrus")))).await;
+    store(&ann, "other", &[("polls/old/1.csv", "walrus")]).await;
+    share(&ann, "lab/polls/older/", "bob", "read").await;
+    for mode in ["plain", "best"] {
+        for (user, folder, text, total) in [
+            (&ann, "lab", "type:csv", 35),
+            (&ann, "lab/polls", "type:csv", 32),
+            (&ann, "lab/polls/old/", "walrus", 30),
+            (&ann, "lab/polls/old", "polls", 30),
+            (&ann, "lab/pol", "type:csv", 0),
+            (&ann, "lab/polls0", "top -b.csv", 0),
+            (&admin, "lab/polls/old", "type:csv", 30),
+            (&bob, "lab/polls", "walrus", 1),
+            (&bob, "other", "walrus", 0),
+        ] {
+            let found = search(user, &format!("mode={mode}&limit=5&in={folder}"), text).await;
+            assert_eq!(found["total"], total, "{mode} {text} in {folder}: {found}");
+            let paths = column(&found, "path");
+            assert!(paths.iter().all(|it| it.as_str().unwrap().starts_with(folder)), "{found}");
+        }
+    }
+    for options in ["in=", "in=/polls", "in=lab&cluster=a"] {
+        ann.request(&format!("GET search?{options}")).expect(400).await;
+    }
+}
+
+}
+
+#[tokio::test]
 async fn the_unshared_part_of_a_home_leaves_no_trace_unless_an_administrator_asks() {
     let daemon = Daemon::start(&[]).await;
     let admin = admin(&daemon);

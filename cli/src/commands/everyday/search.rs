@@ -31,6 +31,7 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Search, json: bool) -> Res
     let is_best = args.best.unwrap_or(is_for_person);
     let folds = args.fold.unwrap_or(is_for_person && args.folder.is_none());
     let query = query(args, is_best)?;
+    let folder = args.folder.as_ref().map(|folder| format!("{}/{}", folder.bucket, folder.prefix));
     loop {
         let left = args.limit.saturating_sub(all.hits.len() as u64).min(SEARCH_HITS_MAX as u64);
         // Errors leave out the query, which can be long.
@@ -43,6 +44,7 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Search, json: bool) -> Res
             .parameter_if("ask_strangers", args.ask_strangers.then_some(true))
             .parameter_if("fold", folds.then_some(true))
             .parameter_if("cluster", args.cluster.as_ref())
+            .parameter_if("in", folder.as_ref())
             .parameter_if("after", after.as_ref());
         let is_local = args.local || args.folder.is_some();
         let request = if is_local { request.flag("local") } else { request };
@@ -50,12 +52,8 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Search, json: bool) -> Res
         after = page.next.clone();
         let took_ms = all.took_ms + page.took_ms;
         let mut hits = std::mem::take(&mut all.hits);
-        // A query can name a bucket, but not a folder.
-        hits.extend(page.hits.into_iter().filter(|hit| {
-            args.folder.as_ref().is_none_or(|folder| trash::covers(folder, true, &hit.key))
-        }));
-        let total = if args.folder.is_some() { hits.len() as u64 } else { page.total };
-        all = SearchPage { hits, took_ms, total, ..page };
+        hits.extend(page.hits);
+        all = SearchPage { hits, took_ms, ..page };
         if after.is_none() || all.hits.len() as u64 >= args.limit {
             break;
         }
@@ -142,7 +140,6 @@ fn query(args: &Search, is_best: bool) -> Result<String, Fault> {
         // The filters go first, where a stray quote in pasted text cannot turn them into a phrase.
         words.rotate_right(args.tags.len());
     }
-    words.splice(..0, args.folder.iter().map(|folder| format!("bucket:{}", folder.bucket)));
     Ok(words.join(" "))
 }
 

@@ -20,7 +20,7 @@ use protocol_federation::text::Snippet;
 use protocol_metadata::metadata::friends::{self, Friend};
 use protocol_metadata::metadata::path_grant;
 use protocol_metadata::metadata::policy::Rights;
-use protocol_metadata::metadata::{Principal, Role, Source, SourceError, home};
+use protocol_metadata::metadata::{BucketName, Principal, Role, Source, SourceError, home};
 
 use super::documents::time_text;
 use crate::common::Api;
@@ -51,12 +51,13 @@ const PAGE_HITS_DEFAULT: usize = 20;
 /// in one list, and adds word forms, typos and partial matches.
 ///
 /// A search leaves out other users' homes and private buckets, except for what they shared, unless an
-/// administrator sets `homes=all` or names one with `bucket:`.
+/// administrator sets `homes=all` or names one with `bucket:` or `in`.
 ///
 /// With `fold=true`, hits with equal content become one, whose `holders` name the places that have it.
 #[utoipa::path(get, path = "/api/v1/search",
     params(("q" = Option<String>, Query), ("cluster" = Option<String>, Query), ("local" = Option<bool>, Query),
         ("contents" = Option<bool>, Query), ("fold" = Option<bool>, Query), ("ask_strangers" = Option<bool>, Query),
+        ("in" = Option<String>, Query, description = "Search only this local `BUCKET` or `BUCKET/FOLDER`"),
         ("homes" = Option<String>, Query, description = "`own` or `all`"),
         ("mode" = Option<String>, Query, description = "`plain` or `best`"),
         ("limit" = Option<usize>, Query), ("after" = Option<String>, Query)),
@@ -69,7 +70,8 @@ pub(super) async fn find(
     let mut params = Params::new(query);
     let text = params.take("q")?.unwrap_or_default();
     let cluster = params.take("cluster")?;
-    let local = params.flag("local")?.unwrap_or(false);
+    let folder = params.take("in")?.as_deref().map(folder_of).transpose()?;
+    let local = params.flag("local")?.unwrap_or(false) || folder.is_some();
     let contents = match params.flag("contents")? {
         None => ContentScope::Local,
         Some(true) => ContentScope::Everywhere,
@@ -103,16 +105,20 @@ pub(super) async fn find(
         (true, None) => Scope::Local,
         (false, Some(cluster)) => Scope::Cluster(cluster),
         (true, Some(_)) => {
-            return Err(Failure::invalid("cluster and local cannot be used together"));
+            return Err(Failure::invalid("cluster cannot be used together with local or in"));
         }
     };
     let page = Page { after, limit: limit.min(SEARCH_HITS_MAX) };
     let begun = api.node.env().now();
     let read = move |state: &dyn Source| {
-        let friends = if fold { friends::query::friends(state)? } else { Vec::new() };
-        let visible = match has_all_homes {
-            true => (Visible::to(state, &caller.principal)?, 0),
-            false => own_shared_and_named(state, &caller.principal, &operators)?,
+        let friends = friends::query::friends(state)?;
+        let visible = match &folder {
+            Some((bucket, folder)) => {
+                let all = Visible::of(caller.principal.searchable_buckets(state)?);
+                (Some(all.within(bucket, folder)), 0)
+            }
+            None if has_all_homes => (Visible::to(state, &caller.principal)?, 0),
+            None => own_shared_and_named(state, &caller.principal, &operators)?,
         };
         Ok((visible, friends))
     };

@@ -1,12 +1,14 @@
 //! Limits a search to the local objects that one user may find.
 
 use std::iter::repeat;
+use std::ops::Bound;
 use std::sync::Arc;
 
 use protocol_metadata::metadata::policy::Rights;
 use protocol_metadata::metadata::{BucketName, Principal, Source, SourceError};
 use tantivy::query::{
-    BooleanQuery, ConstScorer, EnableScoring, Explanation, Query, Scorer, TermSetQuery, Weight,
+    BooleanQuery, ConstScorer, EnableScoring, Explanation, Query, RangeQuery, Scorer, TermSetQuery,
+    Weight,
 };
 use tantivy::schema::{Field, IndexRecordOption};
 use tantivy::{DocId, DocSet, Score, SegmentReader, TERMINATED, Term};
@@ -19,6 +21,8 @@ pub struct Visible {
     whole: Vec<BucketName>,
     /// The buckets in which a policy or a share decides about each key.
     by_key: Vec<Rights>,
+    /// The only folder that is searched, as its bucket and its path without the final slash.
+    folder: Option<(BucketName, String)>,
 }
 
 impl Visible {
@@ -34,18 +38,33 @@ impl Visible {
     #[must_use]
     pub fn of(buckets: Vec<Rights>) -> Self {
         let (whole, by_key): (Vec<_>, _) = buckets.into_iter().partition(Rights::may_find_all);
-        Self { whole: whole.iter().map(|it| it.bucket().name.clone()).collect(), by_key }
+        Self {
+            whole: whole.iter().map(|it| it.bucket().name.clone()).collect(),
+            by_key,
+            folder: None,
+        }
+    }
+
+    /// Keeps only the objects in one folder. An empty `folder` stands for the whole bucket.
+    #[must_use]
+    pub fn within(mut self, bucket: &BucketName, folder: &str) -> Self {
+        self.whole.retain(|name| name == bucket);
+        self.by_key.retain(|rights| rights.bucket().name == *bucket);
+        let path = folder.strip_suffix('/').unwrap_or(folder);
+        Self { folder: (!folder.is_empty()).then(|| (bucket.clone(), path.to_owned())), ..self }
     }
 
     #[cfg(test)]
     pub(super) fn of_buckets(whole: Vec<BucketName>) -> Self {
-        Self { whole, by_key: Vec::new() }
+        Self { whole, ..Self::default() }
     }
 
     /// Returns whether the user may list an object and read its current version, whatever its tags.
     #[must_use]
     pub fn allows(&self, bucket: &str, key: &str) -> bool {
-        self.has_whole(bucket) || self.rights(bucket).is_some_and(|rights| is_found(rights, key))
+        let is_inside = |path: &str| key.strip_prefix(path).is_some_and(|it| it.starts_with('/'));
+        self.folder.as_ref().is_none_or(|(_, path)| is_inside(path))
+            && (self.has_whole(bucket) || self.rights(bucket).is_some_and(|it| is_found(it, key)))
     }
 
     /// Returns whether a bucket is in the user's list of buckets, or holds a share of theirs.
@@ -71,6 +90,18 @@ impl Visible {
     /// Returns a query that matches the objects that the user may find. Filtering inside the query keeps all other
     /// objects out of totals and pages.
     pub(super) fn query(&self, fields: &Fields) -> Box<dyn Query> {
+        let permitted = self.permitted(fields);
+        let Some((bucket, path)) = &self.folder else { return permitted };
+        // `0` is the character after the slash.
+        let [first, end] = ['/', '0'].map(|last| {
+            let id = Id::of(bucket.as_str(), &format!("{path}{last}"));
+            Term::from_field_text(fields.id, id.as_str())
+        });
+        let inside = RangeQuery::new(Bound::Included(first), Bound::Excluded(end));
+        Box::new(BooleanQuery::intersection(vec![permitted, Box::new(inside)]))
+    }
+
+    fn permitted(&self, fields: &Fields) -> Box<dyn Query> {
         let term = |name: &BucketName| Term::from_field_text(fields.all.bucket, name.as_str());
         let whole = Box::new(TermSetQuery::new(self.whole.iter().map(term)));
         if self.by_key.is_empty() {
