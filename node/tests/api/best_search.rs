@@ -185,6 +185,29 @@ async fn a_search_in_a_folder_counts_everything_there_and_nothing_else() {
     }
 }
 
+#[tokio::test]
+async fn wildcards_match_the_names_that_the_user_may_find() {
+    let daemon = Daemon::start(&[]).await;
+    let (admin, ann) = (admin(&daemon), daemon.restricted("ann").await);
+    let files =
+        ["1.csv", "a/12.CSV", "a/21.csv", "a/1.csv.bak", "1/2.csv"].map(|key| (key, "walrus"));
+    store(&ann, "lab", &files).await;
+    store(&admin, "hidden", &[("13.csv", "walrus")]).await;
+    for (text, expected) in [
+        ("1*.csv", &["1.csv", "a/12.CSV"][..]),
+        ("walrus ??.csv", &["a/12.CSV", "a/21.csv"]),
+        ("walrus -*.csv", &["a/1.csv.bak"]),
+        ("lab/*.csv", &["1.csv"]),
+    ] {
+        for mode in ["mode=plain", "mode=best"] {
+            let found = search(&ann, mode, text).await;
+            let mut keys = column(&found, "key");
+            keys.sort_by_key(Value::to_string);
+            assert!(keys == expected && found["total"] == expected.len(), "{mode} {text}: {found}");
+        }
+    }
+}
+
 }
 
 #[tokio::test]

@@ -34,8 +34,8 @@ const PAGE_HITS_DEFAULT: usize = 20;
 /// Searches the local objects that the caller can see, and the published objects of other clusters.
 ///
 /// `q` accepts words, `prefix*`, `"a phrase"`, `-excluded`, `tag:NAME`, `tag:NAME=VALUE`, `type:`,
-/// `size:>1MB`, `taken:2024-07`, `owner:`, `bucket:` and `cluster:`. Any other text is searched for.
-/// Longer words match with one or
+/// `size:>1MB`, `taken:2024-07`, `owner:`, `bucket:`, `cluster:` and names with wildcards, such as
+/// `1*.csv`. Any other text is searched for. Longer words match with one or
 /// two typos. An empty `q` matches everything. Set `cluster` to a name or id to search one cluster,
 /// or `local` to search only this one.
 ///

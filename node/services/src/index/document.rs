@@ -18,7 +18,7 @@ use super::words::{PARTS_TOKENIZER, WORDS_TOKENIZER, Words, has_compound};
 
 /// Separates the parts of a term. It occurs in no name and sorts first, so ids sort like their
 /// names.
-const SEPARATOR: char = '\0';
+pub(super) const SEPARATOR: char = '\0';
 /// The character after [`SEPARATOR`], used as an upper bound.
 const AFTER_SEPARATOR: char = '\u{1}';
 

@@ -24,6 +24,7 @@ mod storage;
 mod timeline;
 mod unmapped;
 mod visible;
+mod wildcards;
 mod words;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -22,6 +22,7 @@ use super::document::{Fields, SearchFields, tag_term};
 use super::fuzzy::BoundedFuzzyQuery;
 use super::phrase::PhrasePrefixQuery;
 use super::visible::Visible;
+use super::wildcards::WildcardQuery;
 use super::words::{Words, has_compound};
 
 pub(super) type BoxedQuery = Box<dyn TantivyQuery>;
@@ -66,8 +67,7 @@ pub(super) fn of_condition(
 ) -> BoxedQuery {
     let words = Words::default();
     let mut compiler = Compiler {
-        owner: fields.owner,
-        taken: fields.dates.taken,
+        schema: fields,
         fields: searched,
         words,
         expansions_max: is_catalog.then_some(EXPANSIONS_MAX),
@@ -81,10 +81,8 @@ fn compile(
     searched: &SearchFields,
     expansions_max: Option<u32>,
 ) -> BoxedQuery {
-    let owner = fields.owner;
-    let taken = fields.dates.taken;
     let words = Words::default();
-    let mut compiler = Compiler { owner, taken, fields: searched, words, expansions_max };
+    let mut compiler = Compiler { schema: fields, fields: searched, words, expansions_max };
     let mut clauses: Vec<(Occur, BoxedQuery)> = Vec::new();
     for Clause { excludes, wanted } in &query.clauses {
         // The caller has already applied cluster filters.
@@ -102,8 +100,7 @@ fn compile(
 }
 
 struct Compiler<'a> {
-    owner: Field,
-    taken: Field,
+    schema: &'a Fields,
     fields: &'a SearchFields,
     words: Words,
     /// Limit on fuzzy and prefix expansion, if any.
@@ -189,15 +186,21 @@ impl Compiler<'_> {
                     })),
                 }
             }
+            // The time that a scan takes would reveal private names to a non-member.
+            Condition::Name(_) if fields.name == self.schema.published.name => Box::new(EmptyQuery),
+            Condition::Name(pattern) => {
+                let Fields { id, cluster, .. } = *self.schema;
+                Box::new(WildcardQuery { pattern: pattern.clone(), id, cluster })
+            }
             Condition::Tag { name, value } => exact(fields.tag, &tag_term(name, value.as_deref())),
-            Condition::Taken(range) => taken_within(self.taken, *range),
+            Condition::Taken(range) => taken_within(self.schema.dates.taken, *range),
             Condition::Type(text) if text.contains('/') => exact(fields.content_type, text),
             // A single word is a main type or a subtype.
             Condition::Type(text) => {
                 any(["", "application/", "audio/", "image/", "text/", "video/"]
                     .map(|main| exact(fields.content_type, &format!("{main}{text}"))))
             }
-            Condition::Owner(text) => exact(self.owner, text),
+            Condition::Owner(text) => exact(self.schema.owner, text),
             Condition::Bucket(text) => exact(fields.bucket, text),
             Condition::Size { least, most } => {
                 let bound = |bytes: u64| Bound::Included(Term::from_field_u64(fields.size, bytes));

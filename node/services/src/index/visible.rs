@@ -1,17 +1,19 @@
 //! Limits a search to the local objects that one user may find.
 
+use std::io;
 use std::iter::repeat;
 use std::ops::Bound;
 use std::sync::Arc;
 
 use protocol_metadata::metadata::policy::Rights;
 use protocol_metadata::metadata::{BucketName, Principal, Source, SourceError};
+use tantivy::postings::TermInfo;
 use tantivy::query::{
     BooleanQuery, ConstScorer, EnableScoring, Explanation, Query, RangeQuery, Scorer, TermSetQuery,
     Weight,
 };
 use tantivy::schema::{Field, IndexRecordOption};
-use tantivy::{DocId, DocSet, Score, SegmentReader, TERMINATED, Term};
+use tantivy::{DocId, DocSet, InvertedIndexReader, Score, SegmentReader, TERMINATED, Term};
 
 use super::document::{Fields, Id};
 
@@ -143,7 +145,7 @@ impl Query for AllowedKeys {
 impl Weight for AllowedKeys {
     fn scorer(&self, segment: &SegmentReader, boost: Score) -> tantivy::Result<Box<dyn Scorer>> {
         let index = segment.inverted_index(self.id)?;
-        let mut documents = Vec::new();
+        let mut found = SortedDocuments::default();
         let scans = self.buckets.iter().flat_map(|rights| repeat(rights).zip(ranges(rights)));
         for (rights, prefix) in scans {
             let first = Id::of(rights.bucket().name.as_str(), prefix);
@@ -153,17 +155,11 @@ impl Weight for AllowedKeys {
                 && id.starts_with(first.as_str().as_bytes())
             {
                 if str::from_utf8(&id[key_offset..]).is_ok_and(|key| is_found(rights, key)) {
-                    let mut found =
-                        index.read_postings_from_terminfo(info, IndexRecordOption::Basic)?;
-                    while found.doc() != TERMINATED {
-                        documents.push(found.doc());
-                        found.advance();
-                    }
+                    found.add(&index, info)?;
                 }
             }
         }
-        documents.sort_unstable();
-        Ok(Box::new(ConstScorer::new(SortedDocuments { documents, at: 0 }, boost)))
+        Ok(Box::new(ConstScorer::new(found.sorted(), boost)))
     }
 
     fn explain(&self, _: &SegmentReader, _: DocId) -> tantivy::Result<Explanation> {
@@ -171,9 +167,27 @@ impl Weight for AllowedKeys {
     }
 }
 
-struct SortedDocuments {
+/// The documents of the terms that a scan has accepted.
+#[derive(Default)]
+pub(super) struct SortedDocuments {
     documents: Vec<DocId>,
     at: usize,
+}
+
+impl SortedDocuments {
+    pub(super) fn add(&mut self, index: &InvertedIndexReader, term: &TermInfo) -> io::Result<()> {
+        let mut found = index.read_postings_from_terminfo(term, IndexRecordOption::Basic)?;
+        while found.doc() != TERMINATED {
+            self.documents.push(found.doc());
+            found.advance();
+        }
+        Ok(())
+    }
+
+    pub(super) fn sorted(mut self) -> Self {
+        self.documents.sort_unstable();
+        self
+    }
 }
 
 impl DocSet for SortedDocuments {

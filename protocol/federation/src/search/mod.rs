@@ -19,7 +19,9 @@ pub use contents::{
     ContentSummaryBuilder, ContentTerms, HitSource, Prospect, RankedHit, Strength, SummaryDigest,
     take_turns,
 };
-pub use query::{BEST_QUERY_BYTES_MAX, BestQuery, Clause, Condition, Query, QueryError, Tier};
+pub use query::{
+    BEST_QUERY_BYTES_MAX, BestQuery, Clause, Condition, NamePattern, Query, QueryError, Tier,
+};
 pub use route::route;
 pub use summaries::{Summaries, select_clusters};
 pub use summary::{Estimate, Statistics, Summary, SummaryBuilder, part_term};

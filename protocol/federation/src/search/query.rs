@@ -1,10 +1,12 @@
 //! The parser for search queries.
 //!
-//! All terms must match. `word*` matches a prefix, `"two words"` a phrase, and a leading `-`
-//! negates a term. The filters `tag:`, `type:`, `size:`, `taken:`, `owner:`, `bucket:` and `cluster:`
-//! each test one property. Quotes make these characters literal. Tokenisation is left to the index.
+//! All terms must match. `word*` matches a prefix, `1*.csv` a file's name, `"two words"` a phrase,
+//! and a leading `-` negates a term. The filters `tag:`, `type:`, `size:`, `taken:`, `owner:`,
+//! `bucket:` and `cluster:` each test one property. Quotes make these characters literal.
+//! Tokenisation is left to the index.
 
 mod best;
+mod pattern;
 
 use core::fmt;
 
@@ -14,6 +16,7 @@ use protocol_base::limits::{SEARCH_CLAUSES_MAX, SEARCH_QUERY_BYTES_MAX};
 use crate::media::TakenRange;
 
 pub use best::{BEST_QUERY_BYTES_MAX, BestQuery, Tier};
+pub use pattern::NamePattern;
 
 /// A parsed query: a conjunction of clauses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -41,6 +44,8 @@ pub enum Condition {
     Prefix(String),
     /// These exact words occur in the name, tags or content type, in this order.
     Phrase(String),
+    /// The whole name of the file matches these wildcards.
+    Name(NamePattern),
     /// The object has this tag.
     Tag {
         name: String,
@@ -116,8 +121,8 @@ impl Query {
     }
 
     /// Returns the query as remote clusters may send or receive it. Owner, date and cluster filters
-    /// are removed, because that information is private or local. Returns `None` if only local
-    /// objects can match.
+    /// are removed, because that information is private or local. So are wildcards, which cost a
+    /// scan of all names. Returns `None` if no remote cluster can respond.
     #[must_use]
     pub fn for_others(&self) -> Option<String> {
         if Self::parse(&self.text).is_err() {
@@ -129,8 +134,12 @@ impl Query {
             let before = reader.rest;
             let Ok(Some((_, Clause { excludes, wanted }))) = reader.clause() else { break };
             match wanted {
-                Condition::Owner(_) | Condition::Taken(_) if !excludes => return None,
-                Condition::Owner(_) | Condition::Taken(_) | Condition::Cluster(_) => {}
+                Condition::Owner(_) | Condition::Taken(_) | Condition::Name(_) => {
+                    if !excludes {
+                        return None;
+                    }
+                }
+                Condition::Cluster(_) => {}
                 Condition::Word(_)
                 | Condition::Prefix(_)
                 | Condition::Phrase(_)
@@ -210,6 +219,9 @@ impl<'a> QueryParser<'a> {
             return self.property(at, field);
         }
         let word = self.bare();
+        if let Some(pattern) = NamePattern::parse(word).filter(|_| has_word(word)) {
+            return Ok(Condition::Name(pattern));
+        }
         match word.strip_suffix('*') {
             _ if word.is_empty() => Self::error(at, "expected a word or a quoted phrase"),
             Some("") => Self::error(at, "expected letters before the *"),

@@ -142,7 +142,7 @@ impl SummaryQuery {
                     summary_query.matches_nothing |= !excludes;
                     continue;
                 }
-                Condition::Size { .. } => {
+                Condition::Size { .. } | Condition::Name(_) => {
                     summary_query.is_approximate = true;
                     continue;
                 }

@@ -54,8 +54,8 @@ impl<E: Env> SearchRun<'_, E> {
 
 /// Returns whether a clause requires a property that only files have.
 fn selects_files(Clause { excludes, wanted }: &Clause) -> bool {
-    use Condition::{Owner, Size, Tag, Type};
-    !excludes && matches!(wanted, Owner(_) | Size { .. } | Tag { .. } | Type(_))
+    use Condition::{Name, Owner, Size, Tag, Type};
+    !excludes && matches!(wanted, Name(_) | Owner(_) | Size { .. } | Tag { .. } | Type(_))
 }
 
 fn folders_of(files: &[BestHit], matcher: &Matcher, visible: Option<&Visible>) -> Vec<BestHit> {

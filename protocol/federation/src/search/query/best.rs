@@ -152,7 +152,8 @@ fn shared_terms(text: &str) -> Option<Vec<Term<'_>>> {
     let mut shared = Vec::new();
     for term in terms(text) {
         let Clause { excludes, wanted } = &term.clause;
-        let is_private = matches!(filter_name(term.source), Some("owner" | "taken" | "cluster"));
+        let is_private = matches!(filter_name(term.source), Some("owner" | "taken" | "cluster"))
+            || matches!(wanted, Condition::Name(_));
         if !is_private {
             shared.push(term);
         } else if !excludes && !matches!(wanted, Condition::Cluster(_)) {

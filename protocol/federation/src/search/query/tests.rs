@@ -36,6 +36,34 @@ fn parses_words_prefixes_phrases_and_negation() {
 }
 
 #[test]
+fn wildcards_match_whole_names_and_stay_in_this_cluster() {
+    for (term, path, expected) in [
+        ("1*.csv", "lab/polls/1.csv", true),
+        ("1*.csv", "lab/polls/1.csv.CSV", true),
+        ("1*.csv", "lab/polls/21.csv", false),
+        ("1*.csv", "lab/1/2.csv", false),
+        ("*.csv", "lab/a.csv.bak", false),
+        ("**port*", "lab/Report.pdf", true),
+        ("a*b*c", "lab/abbcbc", true),
+        ("a*b*c", "lab/acb", false),
+        ("ær?.jpg", "lab/Ærø.jpg", true),
+        ("img_??.jpg", "lab/IMG_1.jpg", false),
+        ("p*/*.csv", "lab/polls/1.csv", true),
+        ("p*/*.csv", "lab/polls/old/1.csv", false),
+        ("a/lab/*.csv", "lab/1.csv", false),
+    ] {
+        let Condition::Name(pattern) = one(term) else { panic!("{term} is no pattern") };
+        assert_eq!(pattern.matches(path.rsplit('/')), expected, "{term} {path}");
+        assert_eq!(Query::parse(term).unwrap().for_others(), None);
+        assert_eq!(BestQuery::parse(term).unwrap().for_others(), None);
+        assert_eq!(Query::parse(&format!("a -{term}")).unwrap().for_others().unwrap(), "a");
+    }
+    for term in ["a.b*", "*port", "why?", "(why?)", "page?id=1", "\"1*.csv\""] {
+        assert!(!matches!(one(term), Condition::Name(_)), "{term}");
+    }
+}
+
+#[test]
 fn parses_filters() {
     let text = str::to_owned;
     let tag = |name: &str, value: Option<&str>| Condition::Tag {
