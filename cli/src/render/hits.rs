@@ -52,7 +52,13 @@ pub(crate) fn show(found: &SearchPage, highlighter: Highlighter) -> Result<(), F
     if found.hits.is_empty() || found.next.is_some() {
         return Ok(());
     }
-    output::line(&human::count(found.hits.len() as u64, "result"))
+    output::line(&total(found))
+}
+
+/// Returns the number of results on all pages, in words.
+pub(crate) fn total(found: &SearchPage) -> String {
+    let bound = if found.total_is_lower_bound { "at least " } else { "" };
+    format!("{bound}{}", human::count(found.total, "result"))
 }
 
 /// Returns the `NAME:` with which commands address a holder. It is never the name that another

@@ -161,6 +161,22 @@ fn an_empty_result_says_which_contents_were_not_searched() {
 }
 
 #[test]
+fn a_total_that_is_a_lower_bound_or_beyond_the_list_says_so() {
+    let f = Fixture::new();
+    for (total, is_lower_bound, next, said) in [
+        (488, false, Some("1"), "showing 1 of 488 results; continue"),
+        (140, true, Some("1"), "showing 1 of at least 140 results; continue"),
+        (12_000, false, None, "showing 1 of 12,000 results; the list ends at"),
+    ] {
+        let mut found = page(&[hit()], &Value::Null);
+        (found["total"], found["next"]) = (json!(total), json!(next));
+        found["total_is_lower_bound"] = is_lower_bound.into();
+        respond(&f, "GET search", &found);
+        assert_exit(&f.run("search rent --limit 1"), 0, said);
+    }
+}
+
+#[test]
 fn a_peer_that_lacks_a_parameter_a_route_or_a_field_is_reported_as_older() {
     let f = Fixture::new();
     refuse(&f, "GET search", refused(400, "invalid", r#"unknown query parameter \"mode\""#));

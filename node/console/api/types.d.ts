@@ -341,6 +341,7 @@ export interface SearchedCluster extends ClusterName {
 export interface SearchResults extends PageOf<"hits", Hit> {
   clusters: SearchedCluster[];
   total: number;
+  total_is_lower_bound?: boolean;
   took_ms: number;
   contents?: Coverage;
   /** Explains a part of the query that was not taken as the user may have meant it. */

@@ -1,5 +1,6 @@
 //! The ranked list: any text is a query, folders are hits, and hidden documents leave no trace.
 
+use futures::future::join_all;
 use protocol_base::Prng;
 use serde_json::{Value, json};
 
@@ -205,6 +206,37 @@ async fn wildcards_match_the_names_that_the_user_may_find() {
             keys.sort_by_key(Value::to_string);
             assert!(keys == expected && found["total"] == expected.len(), "{mode} {text}: {found}");
         }
+    }
+}
+
+#[tokio::test]
+#[ignore = "long"]
+async fn a_folded_total_is_exact_or_says_that_it_is_a_lower_bound() {
+    let daemon = Daemon::start(&[]).await;
+    let admin = admin(&daemon);
+    // Each content has two names, which rank far apart.
+    for (contents, is_exact) in [(0..150, true), (150..501, false)] {
+        for folder in ["a", "b"] {
+            let names =
+                Vec::from_iter(contents.clone().map(|it| (format!("box/{folder}/{it}"), it)));
+            for names in names.chunks(16) {
+                join_all(
+                    names.iter().map(async |(name, it)| daemon.put(name, &it.to_string()).await),
+                )
+                .await;
+            }
+        }
+        eventually("the index", async || {
+            (search(&admin, "", "bucket:box").await["total"] == 2 * contents.end).then_some(())
+        })
+        .await;
+        let found = search(&admin, "fold=true&limit=5", "bucket:box").await;
+        let total = found["total"].as_u64().unwrap();
+        assert_eq!(found["total_is_lower_bound"] == true, !is_exact, "{found}");
+        assert!(
+            total == contents.end || (!is_exact && (6..contents.end).contains(&total)),
+            "{total}"
+        );
     }
 }
 

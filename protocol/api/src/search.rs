@@ -19,6 +19,9 @@ pub struct SearchPage {
     pub clusters_total: u64,
     /// Number of hits on all pages.
     pub total: u64,
+    /// Whether there may be more hits than `total`. Omitted if the total is exact.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub total_is_lower_bound: bool,
     /// Value of `after` for the next page; null on the last page and after 10,000 hits.
     pub next: Option<String>,
     /// Search duration in milliseconds.

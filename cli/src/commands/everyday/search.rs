@@ -6,7 +6,7 @@ use cli_base::output;
 use cli_client::endpoint::Endpoints;
 use cli_client::request::ApiRequest;
 use protocol_api::{Buckets, ContentCoverage, Match, SearchPage, SearchState, Searched};
-use protocol_base::limits::SEARCH_HITS_MAX;
+use protocol_base::limits::{SEARCH_DEPTH_MAX, SEARCH_HITS_MAX};
 use protocol_base::{Fault, Kind};
 use protocol_federation::catalog::refresh_period;
 
@@ -188,11 +188,12 @@ fn content_warnings(
 fn warnings(found: &SearchPage) -> Vec<String> {
     let mut warnings: Vec<String> = found.notice.iter().cloned().collect();
     let shown = found.hits.len();
+    let showing = format!("showing {shown} of {}", hits::total(found));
     if let Some(next) = &found.next {
-        warnings.push(format!(
-            "showing {shown} of {} results; continue with --after {next}",
-            found.total
-        ));
+        warnings.push(format!("{showing}; continue with --after {next}"));
+    } else if found.total > SEARCH_DEPTH_MAX as u64 {
+        warnings
+            .push(format!("{showing}; the list ends at {SEARCH_DEPTH_MAX}, so narrow the query"));
     }
     let (before, stale_ms) = (warnings.len(), stale_ms(found));
     let messages = found.clusters.iter().filter_map(|part| {

@@ -183,7 +183,7 @@ fn document(
     catalogs: &Catalogs,
     page: Page,
 ) -> api::SearchPage {
-    let Searched { hits, total, clusters } = results.searched;
+    let Searched { hits, total, is_lower_bound, clusters } = results.searched;
     let end = page.after + hits.len();
     let is_more = !hits.is_empty() && end < SEARCH_DEPTH_MAX && (end as u64) < total;
     let named = named(&clusters, hits.iter().map(|hit| hit.part).collect());
@@ -235,6 +235,7 @@ fn document(
     };
     api::SearchPage {
         total,
+        total_is_lower_bound: is_lower_bound,
         next: is_more.then(|| end.to_string()),
         hits: hits.into_iter().map(hit).collect(),
         clusters: named.into_iter().map(searched_of).collect(),

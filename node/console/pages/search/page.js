@@ -174,8 +174,9 @@ function resultsView(results) {
   }
   const { hits, total, took_ms, clusters } = results;
   const partial = hits.length && lacksMatch(results) ? ". Only some of your words match." : "";
+  const found = `${results.total_is_lower_bound ? "At least " : ""}${count(total, "result")}`;
   return html`
-    <p class="toolbar muted" role="status">${count(total, "result")} in ${took_ms} ms${partial}</p>
+    <p class="toolbar muted" role="status">${found} in ${took_ms} ms${partial}</p>
     ${results.notice ? notice("info", userText(results.notice)) : nothing}
     ${incompleteNotice(clusters)}
     ${

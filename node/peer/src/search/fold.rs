@@ -1,7 +1,8 @@
 //! Shows equal content as one hit, with the other objects that hold it.
 //!
 //! Content takes the position of its best hit. Each page folds the ranking from its start, so no
-//! content appears on two pages. The total still counts the copies beyond the hits examined.
+//! content appears on two pages. Beyond the hits examined, copies are unknown, so the total of a
+//! long list is a lower bound.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,6 +21,9 @@ use super::{ContentResults, FoundHit, HitMatch, admit};
 /// Copies listed per hit.
 const COPIES_MAX: usize = 16;
 
+/// A list of up to this many hits is folded to its end, which gives an exact total.
+const COUNTED_MAX: usize = 1_000;
+
 /// Hits with equal content, best first.
 type Group = Vec<(FoundHit, Option<Snippet>, Option<HitMatch>)>;
 
@@ -34,12 +38,15 @@ impl<E: Env> SearchRun<'_, E> {
         self.request.page = Page { after: 0, limit };
         let mut results = self.find(open).await?;
         let (groups, is_last) = loop {
-            let is_last = results.searched.total <= limit as u64 || limit == SEARCH_DEPTH_MAX;
+            let unfolded = usize::try_from(results.searched.total).unwrap_or(usize::MAX);
+            let is_last = unfolded <= limit || limit == SEARCH_DEPTH_MAX;
             let groups = take_groups(&mut results);
-            if is_last || groups.len() > end {
+            if is_last || (groups.len() > end && unfolded > COUNTED_MAX) {
+                results.searched.total = groups.len() as u64;
+                results.searched.is_lower_bound |= unfolded > limit;
                 break (groups, is_last);
             }
-            limit = SEARCH_DEPTH_MAX.min(4 * limit);
+            limit = SEARCH_DEPTH_MAX.min(COUNTED_MAX.max(4 * limit));
             self.request.page.limit = limit;
             self.is_continued = true;
             results = self.find(admit(&self.search.open)?).await?;
@@ -126,7 +133,6 @@ fn take_groups(results: &mut ContentResults) -> Vec<Group> {
     for (hit, snippet) in results.searched.hits.drain(..).zip(results.snippets.drain(..)) {
         let position = *positions.entry(hit.document.cid.clone()).or_insert(groups.len());
         if position < groups.len() && hit.document.size > 0 {
-            results.searched.total = results.searched.total.saturating_sub(1);
             groups[position].push((hit, snippet, matches.next()));
         } else {
             groups.push(vec![(hit, snippet, matches.next())]);

@@ -61,6 +61,8 @@ pub struct Searched {
     pub hits: Vec<FoundHit>,
     /// Hits across all pages.
     pub total: u64,
+    /// Whether the search stopped counting, so that there may be more hits than `total`.
+    pub is_lower_bound: bool,
     /// The clusters searched, starting with the local one.
     pub clusters: Vec<Part>,
 }

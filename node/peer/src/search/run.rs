@@ -1,6 +1,7 @@
 //! Runs one search: admits it, queries each source and assembles the page.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use node_runtime::env::Env;
@@ -51,6 +52,8 @@ pub(super) struct SearchRun<'a, E: Env> {
     pub(super) buckets: Option<CoveredBuckets>,
     /// `None` for a plain search.
     pub(super) ranking: Option<Ranking>,
+    /// Set once a filter has been applied to the best hits only, and the others were left out.
+    has_uncounted: AtomicBool,
     here: Part,
     begun: Instant,
 }
@@ -121,6 +124,7 @@ impl Search {
             own,
             buckets,
             ranking: None,
+            has_uncounted: AtomicBool::new(false),
             here,
             begun,
         })
@@ -217,7 +221,15 @@ impl<E: Env> SearchRun<'_, E> {
             Some((hit, detail))
         });
         let (hits, details) = hits.unzip();
-        (Searched { hits, total, clusters }, details)
+        // A cluster that is asked responds with its best hits only.
+        let is_lower_bound = self.has_uncounted.load(Ordering::Relaxed)
+            || parts.values().any(|outcome| *outcome == QueryOutcome::Answered);
+        (Searched { hits, total, is_lower_bound, clusters }, details)
+    }
+
+    /// Leaves out of the total the hits that a filter has not examined.
+    pub(super) fn leave_uncounted(&self, unchecked: &mut u64) {
+        self.has_uncounted.fetch_or(std::mem::take(unchecked) > 0, Ordering::Relaxed);
     }
 
     /// Marks the catalogs that produced the first `name_hits` hits as used.

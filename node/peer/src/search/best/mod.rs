@@ -158,7 +158,7 @@ impl<E: Env> SearchRun<'_, E> {
             let mut unchecked = total.saturating_sub(hits.len() as u64);
             if !dates.is_empty() {
                 hits = self.within_dates(hits, dates.clone()).await?;
-                unchecked = 0;
+                self.leave_uncounted(&mut unchecked);
             }
             let hits = self.without_outdated(matcher, hits).await?;
             if hits.len() >= count || unchecked == 0 || limit >= SEARCH_DEPTH_MAX {

@@ -284,7 +284,7 @@ impl<E: Env> SearchRun<'_, E> {
             let mut unchecked = total.saturating_sub(hits.len() as u64);
             if !dates.is_empty() {
                 hits = self.search.filter_by_date(&self.context.env, hits, dates.clone()).await?;
-                unchecked = 0;
+                self.leave_uncounted(&mut unchecked);
             }
             let objects = self.recheck(&hits).await?;
             let current: Vec<_> = hits
