@@ -7,9 +7,6 @@ use protocol_api::{Hit, Holder, Marked, Match, SearchPage, Snippet};
 
 use super::highlight::Highlighter;
 
-/// The length of the id prefix that distinguishes clusters with the same name.
-const ID_PREFIX_LENGTH: usize = 8;
-
 /// Aligns a snippet with the second column of its hit, in a pipe.
 const SNIPPET_INDENT: usize = 13;
 
@@ -22,7 +19,7 @@ const INDENT: &str = "    ";
 /// Prints the hits for a pipe.
 pub(crate) fn print(found: &SearchPage, with_snippets: bool) -> Result<(), Failure> {
     for hit in &found.hits {
-        output::whole_line(&row(hit, &cluster(hit, found)))?;
+        output::whole_line(&row(hit))?;
         let snippet = hit.snippet.as_ref().filter(|_| with_snippets);
         for line in
             snippet.map(|it| snippet_line(it, Highlighter::OFF)).into_iter().chain(copies(hit))
@@ -38,7 +35,7 @@ pub(crate) fn show(found: &SearchPage, highlighter: Highlighter) -> Result<(), F
     let width = output::columns().saturating_sub(INDENT.len());
     let wrapped = |text: &str| cell_lines(text, width).join(&format!("\n{INDENT}"));
     for hit in &found.hits {
-        let (name, details) = terminal_row(hit, found, highlighter);
+        let (name, details) = terminal_row(hit, highlighter);
         let fits = cell_lines(&format!("{name}  {details}"), width).len() == 1;
         let gap = if fits { "  ".to_owned() } else { format!("\n{INDENT}") };
         output::whole_line(&format!("{}{gap}{}", wrapped(&name), wrapped(&details)))?;
@@ -70,38 +67,28 @@ fn qualifier(holder: &Holder) -> String {
     format!("{}:", holder.friend.as_ref().unwrap_or(&holder.cluster_id))
 }
 
-/// Returns the name of a hit's cluster. Names are not unique, so an ambiguous one gets an id
-/// prefix.
-pub(crate) fn cluster(hit: &Hit, found: &SearchPage) -> String {
-    if let Some(holder) = hit.holders.first().filter(|holder| !holder.local) {
-        return qualifier(holder);
-    }
-    let is_other = |id: &str, name: &str| name == hit.cluster && id != hit.cluster_id;
-    let is_shared = found.clusters.iter().any(|other| is_other(&other.id, &other.name))
-        || found.hits.iter().any(|other| is_other(&other.cluster_id, &other.cluster));
-    let id = hit.cluster_id.get(..ID_PREFIX_LENGTH).unwrap_or(&hit.cluster_id);
-    if is_shared { format!("{} ({id})", hit.cluster) } else { hit.cluster.clone() }
+/// Returns the `NAME:` in a hit's path, which is empty in this cluster.
+fn cluster_prefix(hit: &Hit) -> String {
+    let in_path = hit.path.strip_suffix(&format!("{}/{}", hit.bucket, hit.key));
+    // A peer that has not been upgraded yet sends no path.
+    in_path.map(str::to_owned).or_else(|| hit.holders.first().map(qualifier)).unwrap_or_default()
 }
 
 /// Formats a hit for a pipe.
-pub(crate) fn row(hit: &Hit, cluster: &str) -> String {
-    let Hit { bucket, key, .. } = hit;
+pub(crate) fn row(hit: &Hit) -> String {
+    let Hit { cluster, bucket, key, .. } = hit;
     let tags: String = hit.tags.iter().map(|(name, value)| format!("  {name}={value}")).collect();
     let (size, cid) = if hit.folder {
         ("folder".to_owned(), String::new())
     } else {
         (output::bytes_text(hit.size), format!("  {}", hit.cid))
     };
-    let note = partial_note(hit);
-    output::plain(&format!("{size:>11}  {cluster:<10}  {bucket}/{key}{cid}{tags}{note}"))
+    let (prefix, note) = (cluster_prefix(hit), partial_note(hit));
+    output::plain(&format!("{size:>11}  {cluster:<10}  {prefix}{bucket}/{key}{cid}{tags}{note}"))
 }
 
 /// Formats the name and the details of a hit for a terminal. The only control characters are the highlighting.
-pub(crate) fn terminal_row(
-    hit: &Hit,
-    found: &SearchPage,
-    highlighter: Highlighter,
-) -> (String, String) {
+pub(crate) fn terminal_row(hit: &Hit, highlighter: Highlighter) -> (String, String) {
     let marked = |text: &str, part: Marked, tag: Option<&str>| {
         let marks = hit.marks.iter().filter(|mark| mark.part == part && mark.tag.as_deref() == tag);
         highlighter.text(text, &marks.map(|mark| (mark.start, mark.end)).collect::<Vec<_>>())
@@ -113,17 +100,13 @@ pub(crate) fn terminal_row(
         let time = human::time(hit.file_time.as_ref().unwrap_or(&hit.modified));
         details.extend([output::bytes_text(hit.size), output::plain(&time)]);
     }
-    // Only folded results say which cluster is this one.
-    if hit.holders.is_empty() && found.clusters_total > 1 {
-        details.push(format!("in {}", output::plain(&cluster(hit, found))));
-    }
     details.extend(hit.tags.iter().map(|(name, value)| {
         let tag = Some(name.as_str());
         format!("{}={}", marked(name, Marked::TagName, tag), marked(value, Marked::TagValue, tag))
     }));
     let name = format!(
         "{}{}/{}",
-        output::plain(&hit.holders.first().map(qualifier).unwrap_or_default()),
+        output::plain(&cluster_prefix(hit)),
         marked(&hit.bucket, Marked::Bucket, None),
         marked(&hit.key, Marked::Key, None),
     );

@@ -171,8 +171,31 @@ fn a_followed_folder_gets_later_files_and_search_names_both_holders() {
     ben.wait_for("follow ls --json", "up_to_date");
     ben.wait_for("search later --fold", "also ");
     assert_eq!(ben.laptop.retry(&ben.daemon, "search later").lines().count(), 2);
+    assert_search_names_can_be_read(&ben, "ann");
     ben.run("follow rm copies/ann/");
     assert_eq!(ben.run("cat copies/ann/10:30/plan.txt"), "plan");
+
+    // A stranger is named by its id.
+    ann.daemon.open_to_everyone();
+    let id = ben.laptop.json(&ben.daemon, "friend ls")["friends"][0]["id"].take();
+    ben.run("friend rm ann");
+    ben.wait_for(&format!("search later --cluster {}", id.as_str().unwrap()), "later");
+    assert_search_names_can_be_read(&ben, id.as_str().unwrap());
+}
+
+/// Checks that each layout calls the other cluster `name`, and that `cat` accepts what it prints.
+fn assert_search_names_can_be_read(home: &Home, name: &str) {
+    let path = format!("{name}:docs/trip/later.txt");
+    for query in ["later", "la*.txt", "l?ter.txt --best"] {
+        let line = format!("search {query} --cluster {name}");
+        let found = home.laptop.json(&home.daemon, &line);
+        let hit = &found["hits"][0];
+        assert_eq!([&hit["path"], &hit["cluster"]], [&path, name], "{found}");
+        assert_eq!(found["clusters"][0]["name"], name);
+        let row = home.laptop.retry(&home.daemon, &line);
+        assert_eq!(Vec::from_iter(row.split_whitespace().skip(2).take(2)), [name, &path]);
+    }
+    assert_eq!(home.laptop.retry(&home.daemon, &format!("cat {path}")), "added");
 }
 
 #[test]

@@ -45,7 +45,10 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[schema(as = SearchHit)]
 pub struct Hit {
-    /// Cluster name.
+    /// The name by which commands read the hit: `BUCKET/KEY`, or `NAME:BUCKET/KEY` in another cluster.
+    #[serde(default)]
+    pub path: String,
+    /// The name that the cluster gave itself.
     pub cluster: String,
     /// Cluster id.
     pub cluster_id: String,
@@ -166,8 +169,12 @@ pub enum Marked {
 pub struct Searched {
     /// Cluster id.
     pub id: String,
-    /// Cluster name.
+    /// The name that the cluster gave itself.
     pub name: String,
+    /// The `NAME` in the paths of another cluster: a friend's name, or else its id. Omitted for this
+    /// cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub local_name: Option<String>,
     /// Milliseconds since the local copy of its catalog was last complete; null if it never was.
     pub age_ms: Option<u64>,
     /// How the search covered this cluster.

@@ -46,9 +46,9 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Search, json: bool) -> Res
             .parameter_if("cluster", args.cluster.as_ref())
             .parameter_if("in", folder.as_ref())
             .parameter_if("after", after.as_ref());
-        let is_local = args.local || args.folder.is_some();
-        let request = if is_local { request.flag("local") } else { request };
-        let page: SearchPage = request.send(endpoints).await?;
+        let request = if args.local { request.flag("local") } else { request };
+        let mut page: SearchPage = request.send(endpoints).await?;
+        use_local_names(&mut page);
         after = page.next.clone();
         let took_ms = all.took_ms + page.took_ms;
         let mut hits = std::mem::take(&mut all.hits);
@@ -62,7 +62,6 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Search, json: bool) -> Res
         return output::json(&all);
     }
     if is_for_person {
-        Box::pin(name_friends(endpoints, &mut all)).await;
         hits::show(&all, Highlighter::for_stdout(args.no_color.as_deref()))?;
     } else {
         // Scripts expect one line per hit.
@@ -96,19 +95,15 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Search, json: bool) -> Res
     Ok(())
 }
 
-/// Replaces the names that friends gave their clusters with the user's names for them.
-async fn name_friends(endpoints: &Endpoints, found: &mut SearchPage) {
-    if found.clusters_total <= 1 {
-        return;
-    }
-    // The results are of use without these names.
-    let Ok(list) = friends::fetch(endpoints).await else { return };
-    for friend in list.friends {
-        for part in found.clusters.iter_mut().filter(|part| part.id == friend.id) {
-            part.name.clone_from(&friend.name);
-        }
-        for hit in found.hits.iter_mut().filter(|hit| hit.cluster_id == friend.id) {
-            hit.cluster.clone_from(&friend.name);
+/// Replaces the names that other clusters gave themselves with those that commands accept.
+fn use_local_names(page: &mut SearchPage) {
+    for part in &mut page.clusters {
+        let Some(name) = &part.local_name else { continue };
+        part.name.clone_from(name);
+        for hit in &mut page.hits {
+            let holders = hit.holders.iter_mut().map(|it| (&it.cluster_id, &mut it.cluster));
+            let places = holders.chain([(&hit.cluster_id, &mut hit.cluster)]);
+            places.filter(|(id, _)| **id == part.id).for_each(|(_, own)| own.clone_from(name));
         }
     }
 }
@@ -282,7 +277,7 @@ mod tests {
     use super::{index_lag, query, warnings};
     use crate::args::Search;
     use crate::render::highlight::Highlighter;
-    use crate::render::hits::{cluster, row, terminal_row};
+    use crate::render::hits::{row, terminal_row};
 
     fn args(words: &[&str], tags: &[&str]) -> Search {
         Search {
@@ -315,6 +310,7 @@ mod tests {
     #[test]
     fn formats_hits_and_warns_about_missing_results() {
         let hit = Hit {
+            path: "photos/oslo.jpg".to_owned(),
             cluster: "home".to_owned(),
             cluster_id: "00".to_owned(),
             bucket: "photos".to_owned(),
@@ -339,7 +335,7 @@ mod tests {
                 Mark { part: Marked::TagValue, tag: Some("place".to_owned()), start: 0, end: 4 },
             ],
         };
-        let (name, details) = terminal_row(&hit, &SearchPage::default(), Highlighter::ON);
+        let (name, details) = terminal_row(&hit, Highlighter::ON);
         let marked = name + &details;
         let count = |text: &str| marked.matches(text).count();
         assert_eq!(
@@ -347,10 +343,15 @@ mod tests {
             (1, 1),
             "{marked}"
         );
-        let shown = row(&hit, &hit.cluster);
+        let shown = row(&hit);
         assert!(shown.ends_with("home        photos/oslo.jpg  bafy  place=Oslo"), "{shown}");
-        let of =
-            |age_ms, state| Searched { id: String::new(), name: "home".to_owned(), age_ms, state };
+        let of = |age_ms, state| Searched {
+            id: String::new(),
+            name: "home".to_owned(),
+            local_name: None,
+            age_ms,
+            state,
+        };
         let found = SearchPage {
             hits: vec![hit],
             clusters: vec![
@@ -386,10 +387,10 @@ mod tests {
             messages.last().is_some_and(|last| last.starts_with("87 more clusters")),
             "{messages:?}"
         );
-        let [own, other] = ["00", "5d1f01f354c2"]
-            .map(|id| Hit { cluster_id: id.to_owned(), ..found.hits[0].clone() });
-        assert_eq!(cluster(&own, &SearchPage { clusters: Vec::new(), ..found.clone() }), "home");
-        assert_eq!(cluster(&other, &found), "home (5d1f01f3)");
+        let path = "ann:photos/oslo.jpg".to_owned();
+        let remote = Hit { path, ..found.hits[0].clone() };
+        assert!(row(&remote).contains("  ann:photos/oslo.jpg  "));
+        assert_eq!(terminal_row(&remote, Highlighter::OFF).0, remote.path);
         let clusters = vec![
             of(Some(0), SearchState::Searched),
             of(Some(1_001), SearchState::Searched),

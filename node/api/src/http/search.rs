@@ -137,6 +137,11 @@ pub(super) async fn find(
     Ok(Json(api::SearchPage { took_ms, notice, other_homes, ..found }))
 }
 
+fn folder_of(path: &str) -> Result<(BucketName, String), Failure> {
+    let (bucket, folder) = path.split_once('/').unwrap_or((path, ""));
+    Ok((super::named(BucketName::new(bucket))?, folder.to_owned()))
+}
+
 /// Like [`Visible::to`], but an administrator finds in other users' homes only what was shared with
 /// them. Also returns the number of homes that are not searched in full for that reason.
 pub(super) fn own_and_shared(
@@ -210,7 +215,10 @@ fn document(
         let FoundHit { document, score, part, marks } = found;
         let part = clusters.get(part);
         let ranked = matches.next();
+        let cluster = part.and_then(|part| local_name(part, friends));
+        let prefix = cluster.map(|name| format!("{name}:")).unwrap_or_default();
         api::Hit {
+            path: format!("{prefix}{}/{}", document.bucket, document.key),
             folder: ranked.is_some() && document.size == 0 && document.key.ends_with('/'),
             matched: ranked.as_ref().map(|ranked| match_of(ranked.tier)),
             file_time: ranked.as_ref().and_then(|ranked| ranked.file_time).map(time_text),
@@ -238,7 +246,7 @@ fn document(
         total_is_lower_bound: is_lower_bound,
         next: is_more.then(|| end.to_string()),
         hits: hits.into_iter().map(hit).collect(),
-        clusters: named.into_iter().map(searched_of).collect(),
+        clusters: named.into_iter().map(|part| searched_of(part, friends)).collect(),
         clusters_total: clusters.len() as u64,
         contents: results.coverage.map(|coverage| api::ContentCoverage {
             pending: coverage.pending,
@@ -283,10 +291,21 @@ fn named(clusters: &[Part], with_hits: BTreeSet<usize>) -> Vec<&Part> {
     named.into_iter().map(|(_, part)| part).collect()
 }
 
-fn searched_of(part: &Part) -> api::Searched {
-    let id = part.cluster.to_string();
-    let name = part.name.clone();
-    api::Searched { id, name, age_ms: part.age.map(millis), state: state_of(part) }
+fn searched_of(part: &Part, friends: &[Friend]) -> api::Searched {
+    api::Searched {
+        id: part.cluster.to_string(),
+        name: part.name.clone(),
+        local_name: local_name(part, friends),
+        age_ms: part.age.map(millis),
+        state: state_of(part),
+    }
+}
+
+/// Returns the name by which requests address another cluster. It is never the one that the cluster
+/// gave itself, because anyone can choose any.
+fn local_name(part: &Part, friends: &[Friend]) -> Option<String> {
+    let friend = friends.iter().find(|friend| friend.cluster == part.cluster);
+    part.reach.map(|_| friend.map_or_else(|| part.cluster.to_string(), |it| it.name.to_string()))
 }
 
 /// Returns whether and how a cluster was searched.
