@@ -149,6 +149,7 @@ fn an_empty_result_says_which_contents_were_not_searched() {
         (json!({ "building": true, "indexed_buckets": 1 }), "still being indexed"),
         (json!({ "skipped": 4, "unasked_clusters": 3 }), "no text could be read from 4 files"),
         (json!({ "unasked_clusters": 3 }), "add --contents"),
+        (json!({ "truncated": 2, "skipped": 4 }), "the text of 2 files is only partly indexed"),
     ] {
         respond(&f, "GET search", &page(&[], &contents));
         let output = f.run("search rent");

@@ -291,6 +291,7 @@ export interface Coverage {
   building: boolean;
   unasked_clusters: number;
   skipped: number;
+  truncated: number;
 }
 
 export interface Indexing {

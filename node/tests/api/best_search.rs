@@ -240,6 +240,25 @@ async fn a_folded_total_is_exact_or_says_that_it_is_a_lower_bound() {
     }
 }
 
+#[tokio::test]
+#[ignore = "long"]
+async fn a_search_without_a_full_match_counts_the_texts_that_are_only_partly_indexed() {
+    let daemon = Daemon::start(&[]).await;
+    let (admin, ann) = (admin(&daemon), daemon.restricted("ann").await);
+    let table = format!("walrus\n{}narwhal\n", format!("{},\n", "-".repeat(1_000)).repeat(4_000));
+    store(&admin, "box", &[("table.txt", &table), ("note.txt", "seal")]).await;
+    store(&ann, "own", &[("note.txt", "seal")]).await;
+    for (user, options, text, truncated) in [
+        (&admin, "", "narwhal", 1),
+        (&admin, "mode=best", "narwhal", 1),
+        (&admin, "mode=best", "narwhal seal", 1),
+        (&admin, "mode=best", "walrus", 0),
+        (&admin, "in=box/other", "narwhal", 0),
+        (&ann, "", "narwhal", 0),
+    ] {
+        let found = search(user, options, text).await;
+        assert_eq!(found["contents"]["truncated"], truncated, "{options} {text}: {found}");
+    }
 }
 
 #[tokio::test]

@@ -42,6 +42,8 @@ pub struct ContentCoverage {
     pub unasked_clusters: u64,
     /// Objects that gave no text. They are counted only if the search found nothing.
     pub skipped: u64,
+    /// Objects of whose text only a part is indexed. They are counted only if no hit has every word.
+    pub truncated: u64,
 }
 
 /// Whether an object's text is searchable. Response to `GET text-status/{bucket}/{key}`.

@@ -83,13 +83,19 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Search, json: bool) -> Res
     if lacks_match && all.other_homes > 0 {
         hints.push("other people's homes were not searched; --all-homes includes them".to_owned());
     }
+    let partly_indexed = (coverage.truncated > 0).then(|| {
+        format!("the text of {} is only partly indexed", count(coverage.truncated, "file"))
+    });
     if all.hits.is_empty() {
         if args.best.is_none() && !is_for_person {
             hints.push("add --best to include word forms, extensions and partial matches".into());
         }
         // Only the first hint is shown, because a list of them would bury the answer.
         let hint = std::mem::take(&mut hints).into_iter().next().or_else(|| index_lag(&all));
-        output::warning(&hint.map_or("no results".to_owned(), |it| format!("no results; {it}")));
+        let parts = [Some("no results".to_owned()), partly_indexed, hint];
+        output::warning(&Vec::from_iter(parts.into_iter().flatten()).join("; "));
+    } else {
+        hints.extend(partly_indexed);
     }
     warnings(&all).iter().chain(&hints).for_each(|warning| output::warning(warning));
     Ok(())

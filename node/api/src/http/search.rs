@@ -255,6 +255,7 @@ fn document(
             building: coverage.building,
             unasked_clusters: coverage.unasked_clusters,
             skipped: coverage.skipped,
+            truncated: coverage.truncated,
         }),
         ..api::SearchPage::default()
     }

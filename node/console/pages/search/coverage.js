@@ -41,6 +41,14 @@ export function skippedNote(coverage, homes) {
   </p>`;
 }
 
+/** @param {Coverage | undefined} coverage */
+export function truncatedNote(coverage) {
+  if (!coverage?.truncated) return nothing;
+  return html`<p class="coverage muted">
+    Shoal searched only part of the text of ${count(coverage.truncated, "file")}.
+  </p>`;
+}
+
 /**
  * @param {Coverage | undefined} coverage
  * @param {Bucket[]} buckets

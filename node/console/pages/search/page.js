@@ -20,6 +20,7 @@ import {
   pendingNote,
   skippedCatalogsNote,
   skippedNote,
+  truncatedNote,
   unindexedNote,
   unreadableLink,
 } from "./coverage.js";
@@ -81,6 +82,7 @@ export function searchPage(params, signal) {
     resultsView(results),
     pendingNote(results.contents),
     skippedNote(results.contents, query.homes),
+    truncatedNote(results.contents),
     lacksMatch(results) ? unindexedNote(results.contents, buckets.value?.buckets ?? []) : nothing,
     otherClustersNote(results.contents, Boolean(results.hasAsked), () => askOthers("contents")),
     consent ? nothing : skippedCatalogsNote(results.clusters, () => askOthers("catalogs")),

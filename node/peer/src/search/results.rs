@@ -107,4 +107,6 @@ pub struct Coverage {
     pub unasked_clusters: u64,
     /// Objects that gave no text. They are counted only if the search found nothing.
     pub skipped: u64,
+    /// Objects of whose text only a part is indexed. They are counted only if no hit has every word.
+    pub truncated: u64,
 }

@@ -96,6 +96,7 @@ impl<E: Env> SearchRun<'_, E> {
         let beyond = local.total.saturating_sub(local.hits.len() as u64);
         extra.extend_from_slice(literal_hits);
         let ranked = remote.merge(interleave(local.hits, extra));
+        let lacks_match = ranked.iter().all(|(hit, _)| hit.tier >= Tier::Partial);
 
         let mut found = SearchResults { hits: Vec::new(), total: ranked.len() as u64 + beyond };
         let mut details = Vec::new();
@@ -110,8 +111,10 @@ impl<E: Env> SearchRun<'_, E> {
         self.note_used(&searched, matches.iter().take_while(|it| it.tier < Tier::Partial).count());
         if let Some(coverage) = &mut coverage {
             coverage.unasked_clusters = remote.unasked_clusters;
-            if searched.total == 0 && !coverage.building {
-                coverage.skipped = self.skipped_count().await?;
+            if lacks_match && !coverage.building {
+                let counts = self.text_counts().await?;
+                coverage.skipped = if searched.total == 0 { counts.skipped } else { 0 };
+                coverage.truncated = counts.truncated;
             }
         }
         Ok(ContentResults { searched, snippets, copies: Vec::new(), coverage, matches })

@@ -149,10 +149,7 @@ impl IndexView {
             counts = index.counts(visible, None)?;
         } else {
             for bucket in self.searchable_buckets() {
-                let of_bucket = index.counts(visible, Some(bucket.as_str()))?;
-                counts.indexed += of_bucket.indexed;
-                counts.pending += of_bucket.pending;
-                counts.skipped += of_bucket.skipped;
+                counts += index.counts(visible, Some(bucket.as_str()))?;
             }
         }
         Ok(self.with_changes(counts))
@@ -232,6 +229,7 @@ mod tests {
             document: Document { bucket: "docs".into(), key: "a".into(), ..Document::default() },
             progress: Progress::Pending,
             lacked: Tools::NONE,
+            is_truncated: false,
             body: None,
         };
         index.change(vec![ContentChange::Put(Box::new(document))]).unwrap();

@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use node_runtime::env::Env;
 use node_services::index::{
-    ContentIndex, Document, Hit, Index, Page, SearchResults, Visible, guarded, snippet,
+    ContentCounts, ContentIndex, Document, Hit, Index, Page, SearchResults, Visible, guarded,
+    snippet,
 };
 use node_services::meta::Freshness;
 use protocol_base::limits::{SEARCH_CLAUSES_MAX, SEARCH_DEPTH_MAX};
@@ -45,7 +46,7 @@ struct LocalContents {
     total: u64,
     progress: IndexingStatus,
     /// Counted only to explain an empty result, because that takes a pass over the index.
-    skipped: u64,
+    counts: ContentCounts,
 }
 
 impl<E: Env> SearchRun<'_, E> {
@@ -101,7 +102,8 @@ impl<E: Env> SearchRun<'_, E> {
             unindexed_buckets,
             building: local.progress.building,
             unasked_clusters: others.len().saturating_sub(remote.parts.len()) as u64,
-            skipped: local.skipped,
+            skipped: local.counts.skipped,
+            truncated: local.counts.truncated,
         };
         Ok(ContentResults {
             searched,
@@ -156,7 +158,7 @@ impl<E: Env> SearchRun<'_, E> {
         local.total = total;
         if total == 0 && names.found.total == 0 {
             let index = index.clone();
-            local.skipped = self.compute(move || view.progress(&index)).await?.counts.skipped;
+            local.counts = self.compute(move || view.progress(&index)).await?.counts;
         }
         Ok(local)
     }
@@ -189,10 +191,10 @@ impl<E: Env> SearchRun<'_, E> {
         (scope, Some(coverage))
     }
 
-    /// Counts the objects that gave no text. Cost: one pass over the index.
-    pub(in crate::search) async fn skipped_count(&self) -> Result<u64, Fault> {
-        let Some((index, view)) = self.text_view() else { return Ok(0) };
-        Ok(self.compute(move || view.progress(&index)).await?.counts.skipped)
+    /// Counts the objects by the state of their text. Cost: one pass over the index.
+    pub(in crate::search) async fn text_counts(&self) -> Result<ContentCounts, Fault> {
+        let Some((index, view)) = self.text_view() else { return Ok(ContentCounts::default()) };
+        Ok(self.compute(move || view.progress(&index)).await?.counts)
     }
 
     /// Returns whether a document has a text that the caller may read and that passes `test`.

@@ -116,7 +116,9 @@ impl CurrentObject {
 
     /// Returns the stamp of an up-to-date document for the object.
     pub(super) fn stamp(&self, tools: Tools) -> Stamp {
-        let progress = match self.status(tools) {
+        let status = self.status(tools);
+        let is_truncated = status == TextStatus::Indexed { is_truncated: true };
+        let progress = match status {
             TextStatus::Pending => Progress::Pending,
             TextStatus::Indexed { .. } => Progress::Indexed,
             TextStatus::Off | TextStatus::Skipped(_) => Progress::Skipped,
@@ -127,7 +129,13 @@ impl CurrentObject {
         let is_new =
             self.has_cached_text() && self.reread_with.is_some() && !lacked.contains(marker);
         let lacked = if is_new { lacked.union(marker) } else { lacked.without(marker) };
-        Stamp { version: self.version.version, public: self.version.public, progress, lacked }
+        Stamp {
+            version: self.version.version,
+            public: self.version.public,
+            progress,
+            lacked,
+            is_truncated,
+        }
     }
 }
 

@@ -147,6 +147,7 @@ impl<'a, E: Env> ContentWriter<'a, E> {
             document: document_of(&object.name, &object.version),
             progress: stamp.progress,
             lacked: stamp.lacked,
+            is_truncated: stamp.is_truncated,
             body,
         })));
         Ok(bytes)

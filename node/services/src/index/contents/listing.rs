@@ -1,6 +1,7 @@
 //! Lists and counts the documents and the published terms of the content index.
 
 use std::collections::BTreeMap;
+use std::ops::AddAssign;
 use std::sync::{Mutex, PoisonError};
 
 use protocol_base::Fault;
@@ -27,6 +28,17 @@ pub struct ContentCounts {
     pub indexed: u64,
     pub pending: u64,
     pub skipped: u64,
+    /// Those of the indexed objects that have more text than is indexed.
+    pub truncated: u64,
+}
+
+impl AddAssign for ContentCounts {
+    fn add_assign(&mut self, other: Self) {
+        self.indexed += other.indexed;
+        self.pending += other.pending;
+        self.skipped += other.skipped;
+        self.truncated += other.truncated;
+    }
 }
 
 fn count_in(segment: &SegmentReader, weight: &dyn Weight) -> tantivy::Result<ContentCounts> {
@@ -36,7 +48,10 @@ fn count_in(segment: &SegmentReader, weight: &dyn Weight) -> tantivy::Result<Con
     let mut doc = docs.doc();
     while doc != TERMINATED {
         if !segment.is_deleted(doc) {
-            match states.progress(doc)? {
+            let stamp = states.stamp(doc, 0)?;
+            counts.truncated +=
+                u64::from(stamp.is_truncated && stamp.progress == Progress::Indexed);
+            match stamp.progress {
                 Progress::Pending => counts.pending += 1,
                 Progress::Indexed => counts.indexed += 1,
                 Progress::Skipped => counts.skipped += 1,
@@ -142,9 +157,7 @@ impl ContentIndex {
             }
             let mut total = ContentCounts::default();
             for counts in by_segment.values() {
-                total.indexed += counts.indexed;
-                total.pending += counts.pending;
-                total.skipped += counts.skipped;
+                total += *counts;
             }
             if is_whole {
                 *cache() = by_segment;

@@ -12,7 +12,7 @@ use super::tokenizer::BODY_TOKENIZER;
 use crate::index::document::{Document, Fields};
 
 /// Name of the field that holds a [`Stamp`] without its version. From the lowest byte: the
-/// progress, whether the object is public, and the lacked tools.
+/// progress, whether the object is public, the lacked tools, and whether the text is truncated.
 const STATE: &str = "state";
 /// Name of the field that orders hits of equal score and age.
 pub(in crate::index) const TIE_BREAK: &str = "tie_break";
@@ -35,6 +35,8 @@ pub struct Stamp {
     pub progress: Progress,
     /// The tools that could give a better text.
     pub lacked: Tools,
+    /// Whether the object has more text than is indexed.
+    pub is_truncated: bool,
 }
 
 /// An object and its text.
@@ -44,6 +46,8 @@ pub struct ContentDocument {
     pub progress: Progress,
     /// The tools that could give a better text.
     pub lacked: Tools,
+    /// Whether the object has more text than is indexed.
+    pub is_truncated: bool,
     /// Searchable whatever the progress. The index does not store it.
     pub body: Option<String>,
 }
@@ -91,10 +95,11 @@ impl ContentFields {
         names: &Fields,
         content: &ContentDocument,
     ) -> Result<TantivyDocument, Fault> {
-        let ContentDocument { document, progress, lacked, body } = content;
+        let ContentDocument { document, progress, lacked, is_truncated, body } = content;
         let id = document.id();
         let mut doc = names.document(document)?;
-        let state = [*progress as u8, u8::from(document.public), lacked.bits(), 0, 0, 0, 0, 0];
+        let [public, truncated] = [document.public, *is_truncated].map(u8::from);
+        let state = [*progress as u8, public, lacked.bits(), truncated, 0, 0, 0, 0];
         doc.add_u64(self.state, u64::from_le_bytes(state));
         doc.add_u64(self.tie_break, id.stable_hash());
         doc.add_bool(self.has_published_body, content.has_published_body());
@@ -130,7 +135,8 @@ impl StateColumn {
 
     pub(super) fn stamp(&self, doc: DocId, version: u64) -> tantivy::Result<Stamp> {
         let progress = self.progress(doc)?;
-        let [_, public, lacked, ..] = self.0.first(doc).unwrap_or(0).to_le_bytes();
-        Ok(Stamp { version, public: public != 0, progress, lacked: Tools::from_bits(lacked) })
+        let [_, public, lacked, truncated, ..] = self.0.first(doc).unwrap_or(0).to_le_bytes();
+        let (lacked, is_truncated) = (Tools::from_bits(lacked), truncated != 0);
+        Ok(Stamp { version, public: public != 0, progress, lacked, is_truncated })
     }
 }

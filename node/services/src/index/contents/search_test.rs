@@ -26,6 +26,7 @@ pub(in crate::index) fn content(key: &str, body: &str) -> ContentDocument {
     ContentDocument {
         document,
         progress: Progress::Indexed,
+        is_truncated: false,
         lacked: Tools::NONE,
         body: Some(body.to_owned()),
     }
@@ -64,6 +65,7 @@ fn random_content(prng: &mut Prng) -> ContentDocument {
     content.body = content.body.filter(|_| prng.chance(9, 10));
     content.progress = pick(prng, &[Progress::Pending, Progress::Indexed, Progress::Skipped]);
     content.lacked = pick(prng, &[Tools::NONE, Tools::OCR]);
+    content.is_truncated = prng.chance(1, 4);
     content.document.bucket = pick(prng, &["photos", "secret"]).to_owned();
     content.document.public = prng.chance(1, 2);
     content.document.version = prng.next_u64();
@@ -115,12 +117,13 @@ fn check_listings(index: &ContentIndex, model: &BTreeMap<Id, ContentDocument>) {
     let mut stamps: Vec<(Id, Stamp)> = Vec::new();
     let mut pending: Vec<Id> = Vec::new();
     let mut terms: BTreeMap<String, u32> = BTreeMap::new();
-    for (id, ContentDocument { document, progress, lacked, body }) in model {
+    for (id, ContentDocument { document, progress, lacked, is_truncated, body }) in model {
         let stamp = Stamp {
             version: document.version,
             public: document.public,
             progress: *progress,
             lacked: *lacked,
+            is_truncated: *is_truncated,
         };
         assert_eq!(index.stamp(id).unwrap(), Some(stamp));
         stamps.push((id.clone(), stamp));
