@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::{ArgGroup, Args, ValueEnum};
 use cli_base::moment::Moment;
 use cli_base::pattern::Pattern;
-use cli_base::target::{BucketPrefix, RemotePath};
+use cli_base::target::RemotePath;
 use cli_base::value::{Match, Range, Tag};
 use cli_client::request::Preconditions;
 use cli_transfer::upload::options::{Labels, Storage};
@@ -239,8 +239,8 @@ pub(crate) struct Search {
     #[arg(long)]
     pub(crate) all_homes: bool,
     /// Show only the results in this bucket or folder of the local cluster
-    #[arg(long = "in", value_name = "BUCKET[/FOLDER]", conflicts_with_all = ["cluster", "fold"])]
-    pub(crate) folder: Option<BucketPrefix>,
+    #[arg(long = "in", value_name = "REMOTE", conflicts_with_all = ["cluster", "fold"])]
+    pub(crate) folder: Option<RemotePath>,
     /// Search only this cluster, by name or ID
     #[arg(long, value_name = "NAME", conflicts_with = "local")]
     pub(crate) cluster: Option<String>,

@@ -83,7 +83,7 @@ async fn remote(paths: &Resolver<'_>, command: &Command, json: bool) -> Result<(
         Command::Du { place } => Box::pin(du::run(paths, place.as_ref(), json)).await,
         Command::Home { create } => home::run(endpoints, *create, json).await,
         Command::Watch(args) => Box::pin(watch::run(paths, args, json)).await,
-        Command::Search(args) => search::run(endpoints, args, json).await,
+        Command::Search(args) => Box::pin(search::run(paths, args, json)).await,
         Command::Rm(args) => Box::pin(rm::run(paths, args, json)).await,
         Command::Cp(args) => Box::pin(copy::copy(paths, args, json)).await,
         Command::Mv(args) => Box::pin(copy::rename(paths, args, json)).await,

@@ -20,13 +20,12 @@ async fn a_command_that_creates_a_bucket_says_so_once() {
                 It keeps deleted files for 30 days; to change that, run `shoal bucket set home-admin ";
     for (line, notice) in [
         (
-            format!("upload {files} --to notes/"),
+            format!("upload {files} --to shoal://notes/"),
             format!("created private bucket notes. {plain} 30 days. Search"),
         ),
         (format!("upload {files} --to notes/again/"), String::new()),
         ("bucket create box --keep-deleted 7d".to_owned(), format!("box. {plain} 7 days")),
-        ("mkdir made/Folder".to_owned(), format!("made. {plain} 30 days")),
-        (format!("upload {files} --to home-bob/"), format!("home-bob. {plain} 30 days")),
+        ("mkdir shoal://made/Folder".to_owned(), format!("made. {plain} 30 days")),
         ("home --create".to_owned(), home.to_owned()),
         ("home --create".to_owned(), String::new()),
         ("bucket rm home-admin".to_owned(), String::new()),
@@ -117,7 +116,7 @@ async fn the_everyday_commands_act_on_the_home() {
     run("mkdir home-admin/Backups/Photos/ski.txt", 4).await;
     assert!(run("ls home-admin/Backups/", 0).await.contains("Empty/"));
     assert_eq!(run("du", 0).await, "7 B in 2 files  home-admin/\n");
-    assert_eq!(run("du home-admin/Backups", 0).await, "4 B in 1 file  home-admin/Backups\n");
+    assert_eq!(run("du home-admin/Backups", 0).await, "4 B in 1 file  home-admin/Backups/\n");
     run("du home-admin/Missing", 3).await;
 
     wait_for_hits(&daemon, "snow", &["Backups/Photos/ski.txt"]).await;

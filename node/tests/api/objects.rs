@@ -95,7 +95,7 @@ async fn errors_name_what_is_missing() {
         (daemon.admin("GET /api/v1/objects/box/gone"), "object box/gone was deleted"),
         (
             daemon.admin("GET /api/v1/objects/box/dir"),
-            "object box/dir does not exist; it is a folder, which `shoal download`, `cp` and `mv` accept with -r",
+            "object box/dir does not exist; it is a folder",
         ),
         (
             daemon.admin("GET /api/v1/objects/box/gone?version=1"),

@@ -25,37 +25,29 @@ fn follow(home: &Home, line: &str, status: i32, expected: &str) {
 fn a_command_that_cannot_use_a_path_suggests_one_that_can() {
     let home = with_files(&["Work/plan", "Work/Old/note", "Workshop", "one", "two"]);
     for (line, status, suggestion) in [
-        ("cat docs/Work", 3, "ls docs/Work/"),
-        ("stat docs/Work/ --profile default", 3, "ls docs/Work/ --profile default"),
-        ("versions docs/Work", 3, "ls docs/Work/"),
-        ("tag docs/Work a=b", 3, "ls docs/Work/"),
-        ("append docs/Work", 3, "ls docs/Work/"),
-        ("rm docs/Work --version 1", 3, "ls docs/Work/"),
-        ("download docs/Work --range 0-1", 3, "ls docs/Work/"),
-        ("download docs/Work", 3, "download docs/Work -r"),
-        ("download docs/Work", 4, "download docs/Work -r"),
-        ("download docs/Work/ -o saved", 3, "download docs/Work/ -o saved -r"),
-        ("share create docs/Work --expires 1d", 3, "share create docs/Work/ --expires 1d"),
-        ("publish docs/Work", 3, "publish -r docs/Work"),
+        ("cat docs/Work/ --profile default", 2, "ls docs/Work/ --profile default"),
+        ("versions docs/Work", 2, "ls docs/Work/"),
+        ("tag docs/Work a=b", 2, "ls docs/Work/"),
+        ("append docs/Work", 2, "ls docs/Work/"),
+        ("rm docs/Work --version 1", 2, "ls docs/Work/"),
+        ("download docs/Work --range 0-1", 2, "ls docs/Work/"),
+        ("publish docs/Work", 2, "publish -r docs/Work"),
         ("unpublish docs/", 2, "unpublish -r docs/"),
-        ("cp -- docs/Work docs/Other", 3, "cp -r -- docs/Work docs/Other"),
-        ("cp docs/Work docs/Copy", 3, "cp docs/Work docs/Copy -r"),
+        ("cp -- docs/Work docs/Other", 2, "cp -r -- docs/Work docs/Other"),
+        ("cp docs/Work docs/Copy", 2, "cp docs/Work docs/Copy -r"),
         ("mv docs/Copy/ docs/Moved/", 2, "mv docs/Copy/ docs/Moved/ -r"),
-        ("rm docs/one docs/Moved", 3, "rm -r docs/Moved"),
+        ("rm docs/one docs/Moved", 2, "rm -r docs/Moved"),
         ("cat docs/one", 3, "restore docs/one"),
         ("cp docs/Moved docs/x", 3, "restore -r docs/Moved/"),
-        ("rm docs/Moved/Old", 3, "rm -r docs/Moved/Old"),
-        ("rm --deleted docs/Moved/Old", 3, "rm -r docs/Moved/Old --deleted"),
+        ("rm docs/Moved/Old", 2, "rm -r docs/Moved/Old"),
+        ("rm --deleted docs/Moved/Old", 2, "rm -r docs/Moved/Old --deleted"),
         ("restore docs/two --version 1", 3, "versions docs/two"),
         ("restore docs/two", 2, "versions docs/two"),
-        ("cp docs/two docs/Work", 0, "mv docs/Work docs/Work/two"),
-        ("mv docs/one docs/Work", 0, "mv docs/Work docs/Work/one"),
-        ("upload saved/plan --to docs/Work/Old", 0, "mv docs/Work/Old docs/Work/Old/plan"),
     ] {
         follow(&home, line, status, suggestion);
     }
-    assert_eq!(home.run("cat docs/Work/Old/plan"), "Work/plan");
-    home.fails("cp docs/two docs/Work", 0, "docs/Work/two exists already; to replace it, run");
+    home.run("cp docs/two docs/Work");
+    assert_eq!(home.run("cat docs/Work/two"), "two");
     home.fails("cat docs/Wor", 3, "does not exist");
     home.put("docs/Work/", "");
     follow(&home, "rm docs/Work/", 0, "rm -r docs/Work/");

@@ -119,13 +119,14 @@ async fn directory(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<()> {
     let secret = command(cluster, "a0", "upload secret --to shoal://trees/secret").await?;
     let upload = "upload survey --to shoal://trees/survey --tree --tag sea=kattegat";
     let root = command(cluster, "a0", upload).await?.cid()?.to_owned();
-    exits(cluster, "b0", NOT_FOUND, &format!("download {root} --import kept/survey")).await?;
+    exits(cluster, "b0", NOT_FOUND, &format!("download {root} --import shoal://kept/survey"))
+        .await?;
     command(cluster, "a0", "publish trees/survey").await?;
     command(cluster, "a0", "upload abyss --to shoal://trees/abyss --tree --public").await?;
 
     // This import fails after it has stored blocks.
     let abyss = found_one(ctx, &b0, "abyss", "abyss").await?.cid;
-    let import = format!("download {abyss} --import kept/abyss");
+    let import = format!("download {abyss} --import shoal://kept/abyss");
     exits(cluster, "b0", INVALID, &import).await?.expect_one_line(&["blocks deep"])?;
     exits(cluster, "b0", NOT_FOUND, "ls kept").await?;
     for peer in ["b0", "b1"] {
@@ -140,7 +141,7 @@ async fn directory(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<()> {
         .await
         .answered()?
         .expect_problem(404, "not_found")?;
-    command(cluster, "b0", &format!("download {root} --import kept/survey")).await?;
+    command(cluster, "b0", &format!("download {root} --import shoal://kept/survey")).await?;
     cluster.net().kill_all(&["a0", "a1", "a2"])?;
 
     let shown = command(cluster, "b1", "stat kept/survey").await?.out;

@@ -59,10 +59,11 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
 
     // Imported content no longer depends on its source cluster.
     let cid = public.to_string();
-    let import = ["download", &cid, "--import", "kept/film"];
+    let import = ["download", &cid, "--import", "shoal://kept/film"];
     let imported = shoal(&files, &[&b0], &import).await?.expect(0)?;
     ensure!(imported.out.contains(&cid) && imported.out.contains("kept/film"), "{}", imported.out);
-    let refused = ["download", &private.to_string(), "--import", "kept/none"].map(str::to_owned);
+    let refused =
+        ["download", &private.to_string(), "--import", "shoal://kept/none"].map(str::to_owned);
     let refused: Vec<&str> = refused.iter().map(String::as_str).collect();
     shoal(&files, &[&b0], &refused).await?.expect(3)?;
 

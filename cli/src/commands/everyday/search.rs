@@ -11,7 +11,7 @@ use protocol_base::{Fault, Kind};
 use protocol_federation::catalog::refresh_period;
 
 use crate::args::Search;
-use crate::common::{friends, trash};
+use crate::paths::{Place, Prefer, Resolver, Use};
 use crate::render::highlight::Highlighter;
 use crate::render::hits;
 
@@ -22,7 +22,8 @@ const STALE_REFRESH_PERIODS: u32 = 2;
 const WARNINGS_PER_STATE_MAX: usize = 3;
 
 /// Runs the search on the first peer that responds.
-pub(crate) async fn run(endpoints: &Endpoints, args: &Search, json: bool) -> Result<(), Failure> {
+pub(crate) async fn run(paths: &Resolver<'_>, args: &Search, json: bool) -> Result<(), Failure> {
+    let endpoints = paths.endpoints;
     let mut all = SearchPage::default();
     let mut after = args.after.clone();
     let contents = (args.contents || args.names_only).then_some(args.contents);
@@ -31,7 +32,13 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Search, json: bool) -> Res
     let is_best = args.best.unwrap_or(is_for_person);
     let folds = args.fold.unwrap_or(is_for_person && args.folder.is_none());
     let query = query(args, is_best)?;
-    let folder = args.folder.as_ref().map(|folder| format!("{}/{}", folder.bucket, folder.prefix));
+    let folder = match &args.folder {
+        Some(path) => {
+            let place = Place::Stored(paths.stored(path, Use::List).await?);
+            Some(Box::pin(paths.find_at(&place, Prefer::Folder)).await?.location().to_string())
+        }
+        None => None,
+    };
     loop {
         let left = args.limit.saturating_sub(all.hits.len() as u64).min(SEARCH_HITS_MAX as u64);
         // Errors leave out the query, which can be long.

@@ -43,7 +43,7 @@ pub(super) async fn object(
             (Some(_), Some(version)) => format!("has no version {version}"),
             (Some(newest), None) if newest.object.is_delete_marker() => "was deleted".to_owned(),
             (None, None) if is_folder(state, &rights, &name)? => {
-                "does not exist; it is a folder, which `shoal download`, `cp` and `mv` accept with -r".to_owned()
+                "does not exist; it is a folder".to_owned()
             }
             (Some(_), None) | (None, _) => "does not exist".to_owned(),
         };

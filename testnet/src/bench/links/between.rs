@@ -136,7 +136,7 @@ async fn append(
     for cid in peers.publish(&["before", "after"].map(str::to_owned)).await? {
         let before = network.traffic()?[0].sent;
         let import =
-            if system == System::Shoal { "download --import kept/file" } else { "pin add" };
+            if system == System::Shoal { "download --import shoal://kept/file" } else { "pin add" };
         peers.run(1, &format!("{import} {cid}")).await?;
         sent = network.traffic()?[0].sent - before;
     }

@@ -104,7 +104,7 @@ pub(super) async fn run(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<()> 
     run_checked(cluster, &b0, &["catalog", "clusters", "--json"]).await?;
     // An imported object keeps the remote cluster's tags.
     let kept = Cid::of(Codec::Raw, KEPT).to_string();
-    run_checked(cluster, &b0, &["download", &kept, "--import", "kept/krakenfish"]).await?;
+    run_checked(cluster, &b0, &["download", &kept, "--import", "shoal://kept/krakenfish"]).await?;
     for arguments in
         [&["stat", "kept/krakenfish"][..], &["ls", "kept"], &["versions", "kept/krakenfish"]]
     {
