@@ -349,6 +349,14 @@ impl<'a> Resolver<'a> {
                 );
                 return Err(Fault::new(Kind::NotFound, detail));
             }
+            // The new bucket would make every path into that folder ambiguous.
+            Ok(None) if self.facts(path, Use::WriteFolder).await?.is_in_home => {
+                let create = suggest::command(&["bucket", "create", name]);
+                return Err(invalid(format!(
+                    "{name} is in your home, so write shoal://./{}; for a bucket of that name, run `{create}`",
+                    path.text()
+                )));
+            }
             Err(fault) if !path.has_scheme => return Err(fault),
             Ok(None) | Err(_) => {}
         }

@@ -183,6 +183,8 @@ def test_guards(ann: Person) -> None:
         ann.shoal(*command, status=2)
     ann.shoal("sync", "--delete", ".", "shoal://.", status=2)
     ann.shoal("sync", ".", "shoal://home-tpyo/copy", status=3)
+    ann.shoal("mkdir", "garden")
+    assert "shoal://./garden/2024" in ann.shoal("sync", ".", "shoal://garden/2024", status=2).stderr
     for arguments, status, kind in [(["stat", "missing.txt"], 3, "not_found"), (["cat"], 2, "invalid")]:
         assert json.loads(ann.shoal(*arguments, "--json", status=status).stderr)["kind"] == kind
 
