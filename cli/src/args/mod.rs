@@ -271,7 +271,7 @@ pub(crate) enum Command {
                       On a terminal, the best matches in names and text come first, in any word form, then typos, and last \
                       files that lack some of the words. With piped output or --json, every term must match, only names \
                       and tags tolerate typos, and their matches come first. --best and --best=false override that.\n\n\
-                      `word*` matches a prefix, double quotes match a phrase, and `-word` excludes a term. Quote the query \
+                      `word*` matches a prefix, `1*.csv` a whole file name, double quotes match a phrase, and `-word` excludes a term. Quote the query \
                       in the shell if it contains `>`, `*` or `&`, and put `--` before one that looks like an option.\n\n\
                       Text is searched in buckets that have --index-contents. Piped output has one line per result, \
                       and includes the matching text only with --contents or --json."

@@ -72,10 +72,11 @@ async fn round_trip(cluster: &mut TestCluster) -> anyhow::Result<()> {
     }
     let before = json(cluster, "ls -r backup").await?;
     let objects = before["objects"].as_array().map(Vec::len);
-    ensure!(objects == Some(2 * tree.len() + 1), "{objects:?} objects are stored");
+    let with_symlinks = tree.len() + 2;
+    ensure!(objects == Some(2 * with_symlinks + 1), "{objects:?} objects are stored");
     for line in [up, down] {
         let summary = json(cluster, line).await?;
-        ensure!(summary["transferred"] == 0 && summary["unchanged"] == tree.len(), "{summary}");
+        ensure!(summary["transferred"] == 0 && summary["unchanged"] == with_symlinks, "{summary}");
     }
     ensure!(json(cluster, "ls -r backup").await? == before, "the second sync created versions");
 
