@@ -130,13 +130,13 @@ fn a_friends_folder_is_read_only_and_its_keys_stay_inside_the_download() {
     assert!(!ben.run("ls ann:docs").contains("costs"));
     assert!(ann.run("ls docs/trip/10:30/").contains("plan.txt"));
     assert!(ben.run("cat ann:docs/trip/10:30/plan.txt").starts_with("plan"));
-    ben.fails("download ann:docs/trip/10:30/plan", 3, "not a published file");
-    for line in ["rm -r ann:docs", "cp -r ann:docs mine", "sync shoal://ann:docs out --delete"] {
+    ben.fails("download ann:docs/trip/10:30/plan", 3, "is not published");
+    for line in ["rm -r ann:docs", "mv -r ann:docs Mine", "sync shoal://ann:docs out --delete"] {
         ben.fails(line, 2, "another cluster");
     }
     ben.laptop.retry(&ben.daemon, "download -r ann:docs/trip");
     assert_eq!(fs::read(local("trip/10:30/plan.txt")).unwrap(), b"plan");
-    ben.fails("download -r ann:typo", 3, "not a published folder");
+    ben.fails("download -r ann:typo", 3, "is not published");
 
     // The gateway has now cached the friend's block.
     let listing = ben.laptop.json(&ben.daemon, "ls -r ann:docs");

@@ -98,7 +98,7 @@ async fn blocks(http: &Http, url: &str) -> anyhow::Result<u64> {
 async fn upload(cluster: &TestCluster, url: &str, content: Content) -> anyhow::Result<String> {
     let files = cluster.files()?;
     std::fs::write(files.join("upload"), content.slice(0, content.size))?;
-    let ended = shoal(&files, &[url], &["upload", "upload"]).await?.expect(0)?;
+    let ended = shoal(&files, &[url], &["upload", "--pin", "upload"]).await?.expect(0)?;
     Ok(ended.cid()?.to_owned())
 }
 

@@ -111,8 +111,11 @@ async fn destination(
     }
     let name = typed.text().rsplit('/').next().unwrap_or_default();
     if location.is_folder() && !(is_folder && (name.is_empty() || from.prefix.is_empty())) {
-        location.prefix =
-            location.join(name).map_err(|reason| Fault::new(Kind::Invalid, reason))?.key;
+        let joined = match name {
+            "" | "." | ".." => Err(format!("{typed} ends in no file name; write out the new name")),
+            name => location.join(name),
+        };
+        location.prefix = joined.map_err(|reason| Fault::new(Kind::Invalid, reason))?.key;
     }
     Ok((location, conditions))
 }
