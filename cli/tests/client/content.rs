@@ -413,7 +413,7 @@ fn usage_errors_exit_with_status_2() {
     for args in [
         &["upload"][..],
         &["cat", &cid, "--range", "9-1"],
-        &["upload", "x", "--to", "word"],
+        &["upload", "x", "--to", "/word"],
         &["fly"],
     ] {
         assert_exit(&run(args), 2, "see --help");

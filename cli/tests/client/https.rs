@@ -114,7 +114,7 @@ fn a_bad_certificate_is_explained_and_not_retried() {
         (signed_by(&self_signed("ca", 4000)), "not signed by a trusted authority"),
     ] {
         let proxy = TlsProxy::start(&peer, &identity);
-        for [verb, subject] in [["cluster", "status"], ["ls", "--json"], ["upload", "ca.pem"]] {
+        for [verb, subject] in [["cluster", "status"], ["bucket", "ls"], ["upload", "ca.pem"]] {
             let args = [verb, subject, "--ca-cert", "ca.pem"];
             assert_exit(&shoal(&[&proxy.url], &args, home.path()), 5, message);
             assert_eq!(proxy.connections.swap(0, Ordering::SeqCst), 1, "{verb}");

@@ -55,14 +55,13 @@ CHANGES = {
     "trash ls {p}/sub": 0,
     "restore {p}/sub": 0,
     "rm {p}/made/a.txt": 0,
-    "trash empty {p}/made --yes": 0,
     "backup other --to {p}": 0,
     "sync other {r}/synced": 0,
     "share ls {p}": 0,
     "unreadable {p}": 0,
     "search text --in {p}": 0,
 }
-OWNERS = {"share create {p}": 0, "publish -r {p}/sub": 0, "unpublish -r {p}": 0}
+OWNERS = {"trash empty {p}/made --yes": 0, "share create {p}": 0, "publish -r {p}/sub": 0, "unpublish -r {p}": 0}
 
 
 def stored(cluster: Cluster, location: str) -> list[tuple[str, str, bool]]:
