@@ -4,7 +4,7 @@
 
 basic_steps=(build tests scenarios simulation)
 ci_steps=(format shellcheck ruff mypy eslint alerts links clippy surfaces)
-extended_steps=(long_tests sha_lanes more_scenarios more_simulation bugs manual browser s3 webdav davfs2 mount two_way acme https findings friends swarm experiments)
+extended_steps=(long_tests sha_lanes more_scenarios more_simulation bugs manual browser commands s3 webdav davfs2 mount two_way acme https findings friends swarm experiments)
 full_steps=(releases upgrade deny rustdoc models fuzz ipfs install home applications oidc hundred)
 
 steps_without_binaries=(format shellcheck ruff mypy eslint alerts links clippy sha_lanes releases deny rustdoc fuzz)
@@ -12,7 +12,7 @@ steps_without_binaries=(format shellcheck ruff mypy eslint alerts links clippy s
 # These lanes run at once. Their steps mostly wait for daemons. More lanes would starve healthy peers until they appear dead.
 lanes=(
     "tests long_tests surfaces findings swarm webdav davfs2 mount acme install ipfs oidc"
-    "browser surfaces s3 scenarios more_scenarios https upgrade home friends applications"
+    "browser surfaces commands s3 scenarios more_scenarios https upgrade home friends applications"
     "scenarios more_scenarios two_way manual s3 mount webdav davfs2 acme https findings friends swarm"
 )
 # These steps only compute and have no timeouts of their own. They run at the lowest priority, so that they cannot starve the others.
@@ -250,7 +250,7 @@ step_surfaces() {
             if [ "$(df --output=avail -BG /dev/shm | tr -dc 0-9)" -ge 4 ]; then export TMPDIR=/dev/shm; fi
             e2e terminal
             ;;
-        commands) e2e commands ;;
+        commands) e2e commands git_repository three_verbs guards check completion ;;
         s3) e2e s3-clients rclone ;;
         webdav) e2e webdav rclone ;;
         two_way) e2e two-way native_bucket both_edit ;;
@@ -284,6 +284,8 @@ step_davfs2() {
 }
 
 step_mount() { e2e mount; }
+
+step_commands() { e2e commands; }
 
 step_two_way() { e2e two-way; }
 

@@ -38,7 +38,7 @@ install_tools() {
     if selected webdav; then programs+=(litmus:litmus rclone:rclone); fi
     if selected davfs2 && can_mount_fuse; then programs+=(/sbin/mount.davfs:davfs2 rclone:rclone vim:vim); fi
     if selected mount s3 surfaces long_tests && can_mount_fuse; then programs+=(fusermount3:fuse3); fi
-    if selected two_way mount; then programs+=(curl:curl git:git sqlite3:sqlite3 vim:vim); fi
+    if selected two_way mount commands; then programs+=(curl:curl git:git sqlite3:sqlite3 vim:vim); fi
     if selected two_way && [ -w /dev/loop-control ]; then
         programs+=(mkfs.ext4:e2fsprogs mkfs.xfs:xfsprogs)
         if $full; then programs+=(mkfs.btrfs:btrfs-progs mkfs.exfat:exfatprogs mount.exfat-fuse:exfat-fuse); fi
