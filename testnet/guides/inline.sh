@@ -72,8 +72,9 @@ prepare_inline() {
         'shoal share create Family '*) shoal mkdir Family ;;
         'shoal ls .') shoal home --create ;;
         'shoal upload album '* | 'shoal backup '*) ;;
-        'shoal check '*) shoal backup ~/Documents --to Backups/ ;;
+        'shoal '@(check|download)*Backups/*) shoal backup ~/Documents --to Backups/ ;;
         'shoal check') add album album ;;
+        'shoal download --preserve') add photos/oslo.jpg -o preserved.jpg ;;
         'shoal completions') add bash ;;
         'shoal mkdir') add Recipes ;;
         'shoal share create') add photos/oslo.jpg ;;

@@ -11,7 +11,7 @@ use clap::{Arg, Command};
 /// The first row whose command exists applies.
 const COMMANDS: &[(&str, &[&str], &str)] = &[
     ("shoal", &["machine", "machines", "node", "nodes", "peer"], "cluster"),
-    ("shoal", &["status", "health"], "cluster status"),
+    ("shoal", &["status", "health", "df"], "cluster status"),
     ("shoal", &["whoami"], "user whoami"),
     ("shoal", &["copy"], "cp"),
     ("shoal", &["move", "rename"], "mv"),

@@ -331,7 +331,8 @@ pub(crate) enum Command {
                       shoal restore -r . --at '2h ago' --dry-run\n\n\
                       With --at, earlier content returns as new versions and newer objects go to the trash. The exit \
                       status is 3 if a version of that time is no longer retained, and nothing is then deleted.\n\n\
-                      A restored object is private until you publish it, unless its bucket or folder is published."
+                      A restored object is private until you publish it, unless its bucket or folder is published. \
+                      To copy a backup to this computer, use `shoal download --preserve`."
     )]
     Restore(Restore),
     /// Show, set or remove an object's tags

@@ -117,7 +117,15 @@ pub(crate) fn usage_message(error: &clap::Error, argv: &[OsString]) -> String {
         Some(ContextValue::String(typed)) => similar_command(typed, argv),
         _ => None,
     };
-    let tip = text.lines().find_map(|line| line.trim().strip_prefix("tip: "));
+    // clap would also offer to pass an unknown option as a value, and take `--to` for `--token`.
+    let is_typo = match [ContextKind::InvalidArg, ContextKind::SuggestedArg].map(|it| error.get(it))
+    {
+        [Some(ContextValue::String(typed)), Some(ContextValue::String(similar))] => {
+            strsim::damerau_levenshtein(typed, similar) <= typed.len() / 2
+        }
+        _ => error.kind() != ErrorKind::UnknownArgument,
+    };
+    let tip = text.lines().find_map(|line| line.trim().strip_prefix("tip: ")).filter(|_| is_typo);
     let (problem, meant) = match (suggestion, tip) {
         (Some(command), _) => {
             let meant = command.split(' ').map(OsString::from).collect();

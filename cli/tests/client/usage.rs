@@ -21,6 +21,8 @@ fn a_usage_error_names_its_subject_or_suggests_a_fix() {
         ("backup in Photos", "example: `shoal backup ~/Photos --to "),
         ("mkdir /home/ann/Family", "example: `shoal mkdir Family`"),
         ("ls --recursiv", "'--recursive'"),
+        ("restore a.txt --to out", "'--to' found; example:"),
+        ("rm --quick a.txt", "'--quick' found; example:"),
         ("upload f --replicas -1", "'-1' for '--replicas"),
         ("lock n --ttl -5s -- true", "'-5s' for '--ttl"),
         ("cat b/k --range -500", "'-500' for '--range"),

@@ -143,11 +143,14 @@ async fn list(
     let shares = links(endpoints, target).await?;
     let base = link_base(endpoints).await;
     let links: Vec<_> = shares.into_iter().map(|info| Link::new(&base, info)).collect();
-    if json {
-        return output::json(&json!({ "shares": links }));
-    }
     let has_links = !links.is_empty();
-    if output::is_terminal() {
+    if json {
+        output::json(&json!({ "shares": links }))?;
+        // An empty list must not pass for "nothing is shared".
+        if has_links {
+            return Ok(());
+        }
+    } else if output::is_terminal() {
         show(&links)?;
     } else {
         let rows: Vec<_> = links.into_iter().map(row).collect();
