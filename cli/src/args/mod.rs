@@ -201,7 +201,8 @@ pub(crate) enum Command {
     /// Copy a local directory into a folder, sending only what has changed since the last time
     #[command(after_help = "Example: shoal backup ~/Photos --to Backups/\n\n\
                       This is like `shoal sync --preserve ~/Photos shoal://Backups/Photos`, which has more options. \
-                      It deletes nothing, and refuses a copy that another computer or directory has made.")]
+                      Deleted files stay in the copy, except for the outdated state of a Git repository. \
+                      It refuses a copy that another computer or directory has made.")]
     Backup(shortcut::BackupArgs),
     /// Show a remote folder as a local one, fetching files when they are read (Linux)
     #[command(after_help = "Examples:\n  shoal mount Photos ~/Photos --read-only\n  \

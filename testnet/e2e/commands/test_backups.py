@@ -1,6 +1,7 @@
 """A backup restores what it was given, and a one-way transfer destroys nothing without a trace."""
 
 import os
+import re
 import shutil
 import socket
 import stat
@@ -129,12 +130,35 @@ def test_git_repository(ann: Person) -> None:
 
     ann.write("project/run.sh").chmod(0o755)
     (ann.directory / "project/latest").symlink_to("run.sh")
-    for arguments in [["init"], ["add", "."], ["commit", "-m", "First"], ["gc"]]:
+    for arguments in [["init"], ["add", "."], ["commit", "-m", "First"], ["branch", "fix/a"]]:
         git("project", *arguments)
-    ann.shoal("backup", "project", "--to", f"{ann.home}/Backups")
-    ann.shoal("download", "-r", f"{ann.home}/Backups/project", "-o", "restored")
+    # The second run finds the branches packed, and their old files in the copy.
+    for _ in range(2):
+        ann.shoal("backup", "project", "--to", "Backups")
+        ann.shoal("sync", "project", "shoal://Mirror", "--delete")
+        git("project", "commit", "--allow-empty", "-m", "More")
+        git("project", "gc")
+    ann.shoal("backup", "project", "--to", "Backups")
+    ann.shoal("download", "Backups/project", "restored")
     git("restored", "fsck", "--strict")
     assert git("restored", "status", "--porcelain") == ""
+    assert git("restored", "show-ref", "--head") == git("project", "show-ref", "--head")
+
+
+def test_changed_kinds(ann: Person) -> None:
+    backup = ["backup", "work", "--to", "."]
+    old = [ann.write("work/was-folder/file"), ann.write("work/was-file")]
+    ann.shoal(*backup)
+    shutil.rmtree(old[0].parent)
+    old[1].unlink()
+    ann.write("work/was-folder")
+    ann.write("work/was-file/file")
+    commands = re.findall("`shoal (.*?)`", ann.shoal(*backup, status=4).stderr)
+    assert len(commands) == 2, commands
+    for command in commands:
+        ann.shoal(*command.split())
+    ann.shoal("check", "work", "shoal://./work")
+    ann.shoal(*backup)
 
 
 def test_wrong_sides(ann: Person) -> None:

@@ -52,7 +52,7 @@ pub(crate) async fn run(
         pass: None,
     };
     let sync = SyncContext { endpoints, directory, folder, preserve: true, options };
-    let push = Box::pin(Route::Push { sync, follow_symlinks: false }.run());
+    let push = Box::pin(Route::Push { sync, follow_symlinks: false, is_backup: true }.run());
     vacated::report(endpoints, &[folder.to_string()], true, push).await?;
     report.summarize(json)
 }

@@ -184,7 +184,7 @@ impl Watch<'_> {
     /// because the pass is retried every few seconds.
     async fn prepare_directory(&self, job: &Job, anchor: Option<&Anchor>) -> Result<(), Fault> {
         match self.route {
-            Route::Push { sync, follow_symlinks } => {
+            Route::Push { sync, follow_symlinks, .. } => {
                 let directory = sync.directory;
                 fs::read_dir(directory)
                     .map_err(|error| io_fault("cannot list", directory, &error))?;

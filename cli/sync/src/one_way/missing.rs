@@ -7,6 +7,7 @@ use protocol_base::{Fault, Kind};
 
 use super::SyncContext;
 use super::baseline::{Baseline, Layout, ROOT, enclosing};
+use super::push::leftovers::in_repository;
 
 /// Why a local directory may not be the one that the remote objects came from.
 #[derive(Clone, Copy, Debug)]
@@ -132,7 +133,9 @@ impl SourceCheck {
         let (old, now) = (&self.baseline.layout, [&self.before, after]);
         let with_files: BTreeSet<&str> =
             scan.files().flat_map(|(path, _)| enclosing(path)).collect();
-        for path in scan.directories().chain([ROOT]).filter(|path| !with_files.contains(path)) {
+        // `git gc` empties the directories of a repository, and creates some again.
+        let is_empty = |path: &&str| !with_files.contains(path) && in_repository(path).is_none();
+        for path in scan.directories().chain([ROOT]).filter(is_empty) {
             let id = old.directories.get(path);
             if id.is_none() || now.iter().any(|layout| layout.directories.get(path) != id) {
                 suspects.insert(path.to_owned(), Suspicion::Empty);

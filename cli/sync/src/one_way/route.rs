@@ -17,6 +17,8 @@ pub enum Route<'a> {
     Push {
         sync: SyncContext<'a>,
         follow_symlinks: bool,
+        /// Whether the destination is the copy that `shoal backup` keeps of this directory.
+        is_backup: bool,
     },
     Pull(SyncContext<'a>),
     Mirror {
@@ -33,8 +35,8 @@ impl<'a> Route<'a> {
             side.folder.check_share(side.endpoints).await?;
         }
         match self {
-            Self::Push { sync, follow_symlinks } => {
-                Box::pin(push::run(sync, follow_symlinks)).await
+            Self::Push { sync, follow_symlinks, is_backup } => {
+                Box::pin(push::run(sync, follow_symlinks, is_backup)).await
             }
             Self::Pull(sync) => Box::pin(pull::run(sync)).await,
             Self::Mirror { mirror, .. } => Box::pin(mirror.run()).await,

@@ -107,7 +107,7 @@ async fn one_way(
         Sides::Push { directory, to } => {
             destination = bind(to, directory, args).await?;
             let sync = context(args, &to.endpoints, directory, &destination, shared)?;
-            Route::Push { sync, follow_symlinks: args.follow_symlinks }
+            Route::Push { sync, follow_symlinks: args.follow_symlinks, is_backup: false }
         }
         Sides::Pull { from, directory } => {
             source = bind(from, directory, args).await?;

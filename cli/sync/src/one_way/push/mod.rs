@@ -5,6 +5,7 @@
 
 mod file;
 mod folders;
+pub(super) mod leftovers;
 mod shares;
 
 use std::cell::Cell;
@@ -41,7 +42,11 @@ use crate::watch::OpenFile;
 
 /// Runs the sync. Fails only if the local directory or the remote folder cannot be listed at all.
 /// Other failures go to the report.
-pub(crate) async fn run(sync: SyncContext<'_>, follow_symlinks: bool) -> Result<(), Fault> {
+pub(crate) async fn run(
+    sync: SyncContext<'_>,
+    follow_symlinks: bool,
+    is_backup: bool,
+) -> Result<(), Fault> {
     let filter = &sync.options.filter.excluding_state(sync.directory);
     let sync = SyncContext { options: SyncOptions { filter, ..sync.options }, ..sync };
     let SyncContext { endpoints, directory, folder, options, .. } = sync;
@@ -98,6 +103,12 @@ pub(crate) async fn run(sync: SyncContext<'_>, follow_symlinks: bool) -> Result<
     // A bare mount point has another mode than the disk that belongs there.
     if !pusher.looks_missing.get() {
         Box::pin(folders::update(sync, &local, &remote)).await;
+    }
+    if is_backup {
+        Box::pin(pusher.remove_repository_state()).await;
+    }
+    if !options.delete && options.pass.is_none() {
+        pusher.report_clashes(is_backup);
     }
     if let Some(pass) = options.pass {
         // An interim version that equals the closed file is its final version.
