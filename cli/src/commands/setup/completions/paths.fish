@@ -6,3 +6,4 @@ function __fish_shoal_paths
     SHOAL_COMPLETE=1 $words "$last" 2>/dev/null
 end
 complete -c shoal -n '__fish_shoal_paths >/dev/null' -f -a '(__fish_shoal_paths)'
+complete -c shoal -n '__fish_shoal_paths >/dev/null' -l to -l in -l import -x -a '(__fish_shoal_paths)'
