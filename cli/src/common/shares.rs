@@ -40,6 +40,7 @@ pub(crate) async fn list_received(
     }
     let row = |share: SharedItem| {
         let name = format!("{}{}", share.name, if is_folder(&share) { "/" } else { "" });
+        let name = if output::is_terminal() { name } else { format!("{SHARED_FOLDER}/{name}") };
         let mark = if share.hidden { ",hidden" } else { "" };
         [share.id, share.owner, format!("{}{mark}", access_text(share.access)), name]
     };

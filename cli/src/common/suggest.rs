@@ -1,5 +1,6 @@
 //! Writes the commands that messages suggest, so that they run as printed on the same cluster.
 
+use cli_base::target::{BucketPrefix, SCHEME};
 use protocol_api::doctor::text::shell_word;
 
 use crate::args::parse;
@@ -27,6 +28,13 @@ pub(crate) fn recursive() -> Option<String> {
         let options_end = words.iter().position(|word| word == "--").unwrap_or(words.len());
         words.insert(options_end, "-r".to_owned());
     })
+}
+
+/// Spells a path with the scheme if the running command did, because the bucket's name alone may be ambiguous.
+pub(crate) fn path(location: &BucketPrefix) -> String {
+    let bucket = format!("{SCHEME}{}", location.bucket);
+    let scheme = if typed().any(|word| word.contains(&bucket)) { SCHEME } else { "" };
+    format!("{scheme}{location}")
 }
 
 /// Returns the options of the running command that select its cluster and user.

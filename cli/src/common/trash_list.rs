@@ -141,7 +141,8 @@ impl Printer {
             page.prefixes.iter().map(|it| (it, None)).chain(objects).collect();
         entries.sort_by_key(|(key, _)| *key);
         for (key, entry) in entries {
-            let name = shown_bucket.map_or_else(|| key.clone(), |it| format!("{it}/{key}"));
+            let has_bucket = self.shows_buckets || !output::is_terminal();
+            let name = if has_bucket { format!("{bucket}/{key}") } else { key.clone() };
             let deleted = entry.map(|entry| output::time_text(&entry.deleted)).unwrap_or_default();
             let left = entry.map(|entry| time_left(entry.left_ms)).unwrap_or_default();
             let restorable = entry.filter(|entry| entry.version.is_some());

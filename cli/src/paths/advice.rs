@@ -28,7 +28,7 @@ impl Resolver<'_> {
         if fault.kind != Kind::NotFound || location.prefix.is_empty() {
             return fault;
         }
-        let path = location.to_string();
+        let path = suggest::path(location);
         let (problem, command) = match Box::pin(presence::of(self.endpoints, location)).await {
             Ok(Presence::Folder) => return folder_fault(location, recursive),
             Ok(Presence::DeletedFile) => ("was deleted; to bring it back", vec!["restore", &path]),
@@ -36,7 +36,7 @@ impl Resolver<'_> {
                 ("was deleted; to bring it back", vec!["restore", "-r", &path])
             }
             Ok(Presence::Nothing) => {
-                let detail = match wildcard(location) {
+                let detail = match wildcard(location).or_else(|| doubled_bucket(location)) {
                     Some(advice) => advice,
                     None => self.shared_instead(location).await.unwrap_or(fault.detail),
                 };
@@ -68,7 +68,7 @@ pub(crate) fn is_folder(location: &BucketPrefix) -> Fault {
 pub(crate) fn folder_fault(location: &BucketPrefix, recursive: Option<String>) -> Fault {
     let (purpose, command) = match recursive {
         Some(command) => ("for the whole folder", command),
-        None => ("to see its files", suggest::command(&["ls", &location.to_string()])),
+        None => ("to see its files", suggest::command(&["ls", &suggest::path(location)])),
     };
     Fault::new(Kind::Invalid, format!("{location} is a folder; {purpose}, run `{command}`"))
 }
@@ -82,6 +82,16 @@ pub(crate) fn not_pinned(fault: Fault) -> Fault {
         detail: format!("{}; unless it was uploaded with --pin, use the file's name", fault.detail),
         ..fault
     }
+}
+
+/// Returns advice for a script that adds the bucket to a name that already has it.
+fn doubled_bucket(path: &BucketPrefix) -> Option<String> {
+    let BucketPrefix { bucket, prefix } = path;
+    prefix.strip_prefix(bucket)?.starts_with('/').then(|| {
+        format!(
+            "{path} does not exist; `shoal ls` prints names with their bucket, so write {prefix}"
+        )
+    })
 }
 
 /// Returns advice for a path that names nothing, if it has a wildcard, as in `Photos/*.jpg`.

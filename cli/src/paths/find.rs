@@ -160,7 +160,7 @@ impl Resolver<'_> {
         for wanted in order {
             if wanted == Prefer::Folder {
                 if let Some(folder) =
-                    if_found(self.folder(&location).await, &mut refusal)?.flatten()
+                    if_found(self.folder(&location, prefer).await, &mut refusal)?.flatten()
                 {
                     return Ok(Found::Folder(folder));
                 }
@@ -183,7 +183,12 @@ impl Resolver<'_> {
             }
         }
         let detail = match split_cluster(&location.bucket) {
-            Some((cluster, _)) => format!("{location} is not published; see `shoal ls {cluster}:`"),
+            Some((_, "")) => {
+                format!("{location} is no cluster that this one knows; see `shoal friend ls`")
+            }
+            Some((cluster, _)) => format!(
+                "{location} is not published; see `shoal ls {cluster}:`, or start with ./ for a name in your home"
+            ),
             None => format!("{location} does not exist"),
         };
         self.expect(&location);
@@ -197,21 +202,31 @@ impl Resolver<'_> {
         }
     }
 
-    async fn folder(&self, location: &BucketPrefix) -> Result<Option<Folder>, Fault> {
+    async fn folder(
+        &self,
+        location: &BucketPrefix,
+        prefer: Prefer<'_>,
+    ) -> Result<Option<Folder>, Fault> {
         let mut folder = Folder::new(location.clone());
         let exists = if let Some((_, bucket)) = split_cluster(&location.bucket) {
             let page = catalog::probe(self.endpoints, folder.location()).await?;
             page.warning.iter().for_each(|warning| output::warning(warning));
             folder.is_partial = !page.complete;
+            if folder.is_partial && page.listing.objects.is_empty() && prefer != Prefer::Folder {
+                let detail = format!(
+                    "cannot find {location}: its cluster's catalog has not arrived in full; try again later"
+                );
+                return Err(Fault::new(Kind::Unavailable, detail));
+            }
             bucket.is_empty() || folder.is_partial || !page.listing.objects.is_empty()
-        } else if folder.is_bucket() {
+        } else if folder.is_bucket() && prefer == Prefer::Folder {
             true
         } else {
             let mut pages =
                 Pages::new(self.endpoints, list_request(folder.location(), false), Some(1), None);
             let mut exists = false;
             while !exists && let Some(page) = Box::pin(pages.next::<Listing>()).await? {
-                exists = !page.objects.is_empty();
+                exists = folder.is_bucket() || !page.objects.is_empty();
             }
             exists
         };

@@ -199,7 +199,22 @@ impl<'a> Resolver<'a> {
     /// Resolves the destination of one file. It ends in a slash if the file goes into a folder.
     pub(crate) async fn destination(&self, path: &RemotePath) -> Result<BucketPrefix, Fault> {
         let location = self.stored(path, Use::WriteFile).await?;
-        if location.is_folder() { Ok(location) } else { self.with_slash_if_folder(location).await }
+        if location.is_folder() { Ok(location) } else { self.entering(location).await }
+    }
+
+    /// Like [`Self::with_slash_if_folder`], for a file's destination. The user may not know that it is a folder.
+    pub(crate) async fn entering(&self, location: BucketPrefix) -> Result<BucketPrefix, Fault> {
+        let location = self.with_slash_if_folder(location).await?;
+        if location.is_folder()
+            && let Some(bucket) = self.bucket(&location.bucket).await?
+            && (bucket.public
+                || bucket.public_folders.iter().any(|it| location.prefix.starts_with(it)))
+        {
+            output::warning(&format!(
+                "{location} is a published folder, and so is what goes into it"
+            ));
+        }
+        Ok(location)
     }
 
     /// Adds the slash if the path names a folder and no file.
@@ -388,6 +403,12 @@ impl<'a> Resolver<'a> {
         };
         let advice = match self.shared_as(first).await {
             true => format!("it is shared with you as {SHARED_FOLDER}/{first}"),
+            false if purpose.creates() && path.split().1.is_none() => {
+                let bucket = suggest::command(&["bucket", "create", first]);
+                format!(
+                    "for that name in your home, write ./{first}, and for a new bucket, run `{bucket}`"
+                )
+            }
             false if purpose.creates() => {
                 let [folder, bucket] =
                     [&["mkdir", first][..], &["bucket", "create", first]].map(suggest::command);

@@ -75,6 +75,8 @@ pub(super) fn start(path: &RemotePath, purpose: Use, facts: Option<Facts>) -> Re
             Start::Bucket
         });
     }
+    // Only an extension tells a new file from a misspelt bucket.
+    let is_file_name = rest.is_none() && first.contains('.') && purpose != Use::WriteFolder;
     let is_lower_case =
         |name: &str| name.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.'));
     if first == SHARED_FOLDER {
@@ -85,13 +87,11 @@ pub(super) fn start(path: &RemotePath, purpose: Use, facts: Option<Facts>) -> Re
         return Ok(Start::Cluster);
     } else if first == "." || !is_lower_case(first) {
         return Ok(Start::Home);
-    } else if path.has_scheme || first.starts_with(NAME_PREFIX) {
+    } else if path.has_scheme || (first.starts_with(NAME_PREFIX) && !is_file_name) {
         return Ok(Start::Bucket);
     } else if BucketName::new(first).is_err() {
         return Ok(Start::Home);
     }
-    // Only an extension tells a new file from a misspelt bucket.
-    let is_file_name = rest.is_none() && first.contains('.') && purpose != Use::WriteFolder;
     match facts? {
         Facts { is_bucket: true, is_in_home: true } => Err(Doubt::Both),
         Facts { is_bucket: true, .. } => Ok(Start::Bucket),
@@ -123,6 +123,7 @@ mod tests {
             ("my.site/a", Use::WriteFile, [neither, home, bucket, both]),
             ("shoal://lab/a", Use::WriteFile, [bucket; 4]),
             ("home-ann/a", Use::Read, [bucket; 4]),
+            ("home-page.html", Use::Read, [home, home, bucket, both]),
             ("Photos/a", Use::WriteFile, [home; 4]),
             ("shoal://Photos", Use::WriteFolder, [home; 4]),
             ("./lab", Use::Read, [home; 4]),

@@ -113,9 +113,15 @@ pub(crate) fn version_text(object: &Object) -> String {
 }
 
 /// Formats a page for a pipe. Without labels, each line ends with the name.
-pub(crate) fn page_text(page: &Listing, has_bucket: bool, with_labels: bool) -> String {
+///
+/// `root` is the bucket, share list or CID in which the keys start. It makes each name a path that a command accepts.
+pub(crate) fn page_text(page: &Listing, root: Option<&str>, with_labels: bool) -> String {
+    let has_bucket = root.is_some();
     let line = |entry: Entry<'_>| {
         let (name, object) = (name(entry, has_bucket), entry.1);
+        let root = root.unwrap_or_default();
+        let is_joined = root.is_empty() || root.ends_with(':') || name.is_empty();
+        let name = format!("{root}{}{name}", if is_joined { "" } else { "/" });
         let size = object.map_or("-".to_owned(), |object| output::bytes_text(object.size));
         let modified = object.map_or("", |object| object.modified.as_str());
         let labels = object.filter(|_| with_labels).map(labels_text).unwrap_or_default();

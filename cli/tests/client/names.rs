@@ -283,7 +283,7 @@ fn paginates_listings() {
     let run = |args: &[&str]| shoal(&[&peer.url], args, home.path());
     let shown = text(&run(&["ls", "box/p/"]));
     let names: Vec<_> = shown.lines().map(|line| line.split_whitespace().last().unwrap()).collect();
-    assert_eq!(names, ["p/a", "p/m/", "p/z", "p/zz"]);
+    assert_eq!(names, ["box/p/a", "box/p/m/", "box/p/z", "box/p/zz"]);
     let listing = json_of(&run(&["ls", "box/p/", "--json"]));
     let keys: Vec<_> =
         listing["objects"].as_array().unwrap().iter().map(|row| &row["key"]).collect();

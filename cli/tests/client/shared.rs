@@ -69,8 +69,8 @@ fn the_options_of_links_and_of_people_exclude_each_other() {
 fn commands_accept_paths_in_shared() {
     let f = trip();
     assert!(text(&f.run("ls Shared")).contains("Trip/"));
-    assert!(text(&f.run("ls Shared/Trip")).ends_with("  Trip/two\n"));
-    assert!(text(&f.run("ls Shared/memo")).ends_with("  memo\n"));
+    assert!(text(&f.run("ls Shared/Trip")).ends_with("  Shared/Trip/two\n"));
+    assert!(text(&f.run("ls Shared/memo")).ends_with("  Shared/memo\n"));
     assert_eq!(json_of(&f.run("ls Shared/Trip --json"))["objects"][0]["key"], "p/one");
     assert_eq!(text(&f.run("cat shoal://Shared/Trip/two")), "two");
     assert_exit(&f.run("download Shared/memo -o saved"), 0, "");

@@ -57,10 +57,10 @@ fn stat_and_listings_show_every_kind_of_public_access_and_lock() {
         for row in [json_of(&f.run("stat box/k --json")), listed] {
             assert_eq!(with(row.clone(), &fields), row);
         }
-        assert!(text(&f.run("ls box")).contains("  k\n"), "piped lines end with the name");
+        assert!(text(&f.run("ls box")).contains("  box/k\n"), "piped lines end with the name");
         let public = text(&f.run("ls box --public"));
         if label.starts_with("[pub") {
-            assert!(public.ends_with(&format!("  k  {label}\n")), "{public}");
+            assert!(public.ends_with(&format!("  box/k  {label}\n")), "{public}");
         } else {
             assert_eq!(public, "");
         }
@@ -152,7 +152,9 @@ fn older_public_versions_are_listed_and_unpublished() {
     respond(&f, "GET objects/box?", &json!({ "objects": [], "prefixes": [] }));
     let versions = [version(&f, "d/gone", &older), version(&f, "d/gone", &older)];
     respond(&f, "GET public-versions/box?", &json!({ "versions": versions }));
-    assert!(text(&f.run("ls box --public")).ends_with("  d/gone  (version 7)  [public-read]\n"));
+    assert!(
+        text(&f.run("ls box --public")).ends_with("  box/d/gone  (version 7)  [public-read]\n")
+    );
     assert_eq!(text(&f.run("ls box --public --owner nobody")), "");
     respond(&f, "POST objects/box/d/gone", &version(&f, "d/gone", &json!({})));
     assert!(text(&f.run("unpublish -r box/d/")).starts_with("withdrawn box/d/gone"));

@@ -147,7 +147,7 @@ async fn the_trash_is_listed_restored_and_emptied() {
     shoal(daemon, "rm -r docs", 0).await;
     let listed = shoal(daemon, "ls --deleted docs", 0).await;
     let names: Vec<&str> = listed.lines().filter_map(|line| line.rsplit(' ').next()).collect();
-    assert_eq!(names, ["a", "a/", "ab"]);
+    assert_eq!(names, ["docs/a", "docs/a/", "docs/ab"]);
     assert!(listed.contains("29d 23h left"), "{listed}");
 
     assert_eq!(shoal_json(daemon, "restore -r docs/a", 0).await["restored"], json!(["a", "a/b"]));

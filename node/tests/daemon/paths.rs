@@ -26,10 +26,10 @@ fn a_command_that_cannot_use_a_path_suggests_one_that_can() {
     let home = with_files(&["Work/plan", "Work/Old/note", "Workshop", "one", "two"]);
     for (line, status, suggestion) in [
         ("cat docs/Work/ --profile default", 2, "ls docs/Work/ --profile default"),
-        ("versions docs/Work", 2, "ls docs/Work/"),
-        ("tag docs/Work a=b", 2, "ls docs/Work/"),
-        ("append docs/Work", 2, "ls docs/Work/"),
-        ("rm docs/Work --version 1", 2, "ls docs/Work/"),
+        ("versions docs/Work", 2, "ls docs/Work"),
+        ("tag docs/Work a=b", 2, "ls docs/Work"),
+        ("append docs/Work", 2, "ls docs/Work"),
+        ("rm docs/Work --version 1", 2, "ls docs/Work"),
         ("download docs/Work --range 0-1", 2, "ls docs/Work/"),
         ("publish docs/Work", 2, "publish -r docs/Work"),
         ("unpublish docs/", 2, "unpublish -r docs/"),

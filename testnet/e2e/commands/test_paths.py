@@ -192,6 +192,15 @@ def test_guards(ann: Person) -> None:
     assert "run10" not in ann.shoal("ls", "-r", "runs/run1").stdout
     assert "--prefix" in ann.shoal("ls", "runs/run", status=3).stderr
     assert ann.shoal("ls", "--prefix", "runs/run").stdout.count("run1") == 2
+    listed = ann.shoal("ls", "runs/run1").stdout.split()[-1]
+    ann.shoal("cat", listed)
+    assert f"write {listed}" in ann.shoal("cat", f"runs/{listed}", status=3).stderr
+    ann.shoal("publish", "--folder", "runs/run10")
+    assert "published folder" in ann.shoal("upload", ann.write("home-page.html"), "--to", "runs/run10").stderr
+    ann.shoal("upload", "home-page.html")
+    assert "to replace it" in ann.shoal("cp", "home-page.html", "runs/run10", status=4).stderr
+    assert "./copy" in ann.shoal("cp", "home-page.html", "copy", status=3).stderr
+    ann.shoal("cat", "shoal://missing", status=3)
     assert "shoal grant runs" in ann.shoal("share", "create", "runs/", "--user", "admin", status=2).stderr
     assert "shoal share create" in ann.shoal("grant", "runs/run1", "--user", "admin", "--read", status=2).stderr
     assert "replication factor" in ann.shoal("upload", file, "--replicas", "1").stderr

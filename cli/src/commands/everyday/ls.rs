@@ -9,7 +9,7 @@ use cli_client::endpoint::Endpoints;
 use cli_client::listing::{Pages, list_request, public_versions};
 use cli_client::request::ApiRequest;
 use cli_client::shared::is_folder;
-use protocol_api::{Listing, Object, SharedItem, Versions};
+use protocol_api::{Listing, Object, SHARED_FOLDER, SharedItem, Versions};
 use protocol_base::{Fault, Kind};
 
 use crate::args::List;
@@ -122,13 +122,23 @@ pub(crate) async fn run(paths: &Resolver<'_>, args: &List, json: bool) -> Result
         output::warning(&format!("more results are available; continue with --after {after:?}"));
     }
     if !output::is_terminal() {
-        return output::text(&page_text(&as_shared(page, share), true, args.public));
+        return output::text(&piped(page, Some(&location), share, args));
     }
     // A shared file has its own name in `Shared`.
     let share = share.filter(|share| !is_folder(share));
     let mut table = FileTable::new(Some(if share.is_some() { "" } else { &location.prefix }));
     table.add(&as_shared(page, share))?;
     table.finish()
+}
+
+fn piped(
+    page: Listing,
+    place: Option<&BucketPrefix>,
+    share: Option<&SharedItem>,
+    args: &List,
+) -> String {
+    let root = share.map(|_| SHARED_FOLDER).or(place.map(|place| place.bucket.as_str()));
+    page_text(&as_shared(page, share), root, args.public)
 }
 
 /// Replaces the keys of a page with their paths in `Shared`, if the page is from a share.
@@ -172,7 +182,6 @@ async fn list(
         }
     };
     let mut pages = Pages::new(endpoints, request, args.limit, args.after.clone());
-    let has_bucket = place.is_some();
     let mut prefixes = Vec::new();
     let mut rows = json.then(|| JsonRows::open("objects"));
     let is_for_person = !json && output::is_terminal();
@@ -183,7 +192,7 @@ async fn list(
             rows.rows(&page.objects)
         }
         None if is_for_person => table.add(&page),
-        None => output::text(&page_text(&as_shared(page, share), has_bucket, args.public)),
+        None => output::text(&piped(page, place, share, args)),
     };
     while let Some(mut page) = pages.next::<Listing>().await? {
         page.objects.retain(|info| !args.public || !visibility::public_labels(info).is_empty());

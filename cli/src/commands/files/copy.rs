@@ -102,12 +102,11 @@ async fn destination(
 ) -> Result<(BucketPrefix, Preconditions), Fault> {
     let mut location =
         paths.stored(to, if is_folder { Use::WriteFolder } else { Use::WriteFile }).await?;
+    // The user may not have known that the name is a folder's, so nothing in it is replaced.
+    let mut keeps_existing = false;
     if !is_folder && !location.is_folder() {
-        location = paths.with_slash_if_folder(location).await?;
-        // The user may not have known that the name is a folder's, so nothing in it is replaced.
-        if location.is_folder() && conditions.is_empty() {
-            conditions = Preconditions::absent();
-        }
+        location = paths.entering(location).await?;
+        keeps_existing = location.is_folder() && conditions.is_empty();
     }
     let name = typed.text().rsplit('/').next().unwrap_or_default();
     if location.is_folder() && !(is_folder && (name.is_empty() || from.prefix.is_empty())) {
@@ -116,6 +115,13 @@ async fn destination(
             name => location.join(name),
         };
         location.prefix = joined.map_err(|reason| Fault::new(Kind::Invalid, reason))?.key;
+    }
+    if keeps_existing {
+        if presence::is_file(paths.endpoints, &location).await? {
+            let detail = format!("{location} exists; to replace it, give that as the destination");
+            return Err(Fault::new(Kind::Conflict, detail));
+        }
+        conditions = Preconditions::absent();
     }
     Ok((location, conditions))
 }

@@ -25,6 +25,7 @@ use cli_transfer::jobs::Jobs;
 use cli_transfer::preserve::Restoration;
 use cli_transfer::remote::Folder;
 use cli_transfer::report::Report;
+use cli_transfer::symlink::is_symlink;
 use protocol_api::FileAttributes;
 use protocol_base::dag::Content;
 use protocol_base::{Cid, Fault, Kind};
@@ -87,6 +88,12 @@ pub(crate) async fn run(paths: &Resolver<'_>, args: &Download, json: bool) -> Re
     }
     let content = Content::of_root(cid, &root).map_err(|error| dag_fault(cid, &error))?;
     let stored = object.as_ref().map(|it| FileAttributes::parse(&it.metadata)).unwrap_or_default();
+    if object.as_ref().is_some_and(is_symlink) {
+        let path = &args.target;
+        output::warning(&format!(
+            "{path} is a symlink, so the file contains its target; a download of its folder keeps it a link"
+        ));
+    }
     let attributes = Restoration { stored, is_exact: args.preserve };
     match (source, &content, &file_target) {
         _ if !args.preserve => {}
