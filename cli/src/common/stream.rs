@@ -28,7 +28,7 @@ pub(crate) async fn to_stdout(
     let endpoints = paths.endpoints;
     let (node, root) = match paths.find(path, Prefer::file_at(version)).await? {
         Found::Folder(folder) => return Err(folder_fault(folder.location(), None).into()),
-        found => found.open(endpoints).await?,
+        found @ (Found::Object(..) | Found::Node(..)) => found.open(endpoints).await?,
     };
     let (origin, cid) = (node.origin(), node.cid);
     let content = Content::of_root(cid, &root).map_err(|error| dag_fault(cid, &error))?;

@@ -126,6 +126,11 @@ pub(crate) fn line_or_total(object: &Object, totals: &Totals) -> Option<String> 
     Some(plain(&format!("{}  {name}  version {}", or_dash(&object.cid), or_dash(&object.version))))
 }
 
+/// Confirms a change to a user.
+pub(crate) fn done(user: &str, text: &str, is_json: bool) -> Result<(), Failure> {
+    if is_json { json(&serde_json::json!({ "user": user })) } else { line(&plain(text)) }
+}
+
 #[cfg(test)]
 mod tests {
     use protocol_base::{Cid, Codec};
@@ -143,9 +148,4 @@ mod tests {
         assert!(!object.contains_key("public") && object["kind"] == "file");
         assert!(object["cid"].is_string() && object["size"] == 0 && object["tags"].is_object());
     }
-}
-
-/// Confirms a change to a user.
-pub(crate) fn done(user: &str, text: &str, is_json: bool) -> Result<(), Failure> {
-    if is_json { json(&serde_json::json!({ "user": user })) } else { line(&plain(text)) }
 }

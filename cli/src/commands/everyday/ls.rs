@@ -94,7 +94,9 @@ pub(crate) async fn run(paths: &Resolver<'_>, args: &List, json: bool) -> Result
                 .map(|(key, entry)| (format!("{prefix}{key}"), entry.object))
                 .filter(|(key, _)| Some(key) > args.after.as_ref());
             let mut last = None;
-            for (key, object) in rows.by_ref().take(args.limit.map_or(usize::MAX, |it| it as usize))
+            for (key, object) in rows
+                .by_ref()
+                .take(args.limit.and_then(|it| it.try_into().ok()).unwrap_or(usize::MAX))
             {
                 last = Some(key.clone());
                 if key.ends_with('/') {

@@ -33,7 +33,7 @@ pub(crate) fn script(shell: Shell) -> Result<(), Failure> {
         Shell::Fish => format!("{script}{}", include_str!("completions/paths.fish")),
         // Zsh calls the function `_shoal`, so the paths go at its start.
         Shell::Zsh => script.replacen("_shoal() {\n", include_str!("completions/paths.zsh"), 1),
-        _ => script.into_owned(),
+        Shell::Elvish | Shell::PowerShell | _ => script.into_owned(),
     })
 }
 
@@ -85,7 +85,7 @@ async fn names(endpoints: &Endpoints, start: &str, typed: &str) -> Result<Vec<St
     }
     let folder = match paths.find_at(&place, Prefer::Folder).await? {
         Found::Folder(folder) => folder,
-        tree => {
+        tree @ (Found::Object(..) | Found::Node(..)) => {
             let (node, block) = tree.open(endpoints).await?;
             return Ok(node.list(endpoints, block, false).await?.into_keys().collect());
         }

@@ -72,7 +72,7 @@ pub(crate) async fn run(paths: &Resolver<'_>, args: &Download, json: bool) -> Re
             return Err(folder_fault(found.location(), None).into());
         }
         Found::Folder(found) => return Box::pin(folder(endpoints, &found, args, json)).await,
-        source => source,
+        source @ (Found::Object(..) | Found::Node(..)) => source,
     };
     let file_path = output.filter(|path| !path.is_dir() && !has_directory_syntax(path));
     let mut target = match file_path {
