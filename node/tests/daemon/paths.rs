@@ -50,7 +50,7 @@ fn a_command_that_cannot_use_a_path_suggests_one_that_can() {
     assert_eq!(home.run("cat docs/Work/two"), "two");
     home.fails("cat docs/Wor", 3, "does not exist");
     home.put("docs/Work/", "");
-    follow(&home, "rm docs/Work/", 0, "rm -r docs/Work/");
+    follow(&home, "rm docs/Work/", 2, "rm -r docs/Work/");
     assert_eq!(home.run("cat docs/Workshop"), "Workshop");
 }
 

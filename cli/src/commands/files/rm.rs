@@ -72,8 +72,11 @@ async fn remove(
         }
     };
     match result {
-        Err(Failure::Error(fault)) if args.version.is_none() => {
-            Err(paths.explain_at(location, fault, recursive(location, args)).await.into())
+        Err(Failure::Error(fault)) => {
+            let advice = paths.explain_at(location, fault.clone(), recursive(location, args)).await;
+            // A deleted file still has versions, so only a folder explains a missing one.
+            let applies = args.version.is_none() || advice.kind == Kind::Invalid;
+            Err(if applies { advice } else { fault }.into())
         }
         result => result,
     }
@@ -81,7 +84,7 @@ async fn remove(
 
 /// Suggests a command for this target alone, because the earlier ones may be removed already.
 fn recursive(location: &BucketPrefix, args: &Remove) -> Option<String> {
-    let path = location.to_string();
+    let path = suggest::path(location);
     let mut words = vec!["rm", "-r", &path];
     words.extend(args.deleted.then_some("--deleted"));
     words.extend(args.old_versions.then_some("--old-versions"));
