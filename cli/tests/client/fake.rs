@@ -300,6 +300,9 @@ impl FakePeer {
                 (200, r#"{"url":null,"degraded_writes":false}"#.into())
             }
             ("GET", ("buckets", "box")) => (200, BUCKET.into()),
+            ("GET", ("objects", "box")) if query == "prefix=&limit=1" => {
+                (200, r#"{"objects":[],"prefixes":[],"next":null}"#.into())
+            }
             ("GET", ("buckets", setting)) if setting.contains('/') => (200, "null".into()),
             ("GET", ("content", _)) if query == "meta" => {
                 (200, r#"{"cid":"","public_cid":false}"#.into())

@@ -70,6 +70,13 @@ pub(crate) async fn run(
                 }
                 None => None,
             };
+            if let Some(BucketPrefix { bucket, .. }) = &target
+                && paths.bucket(bucket).await?.is_none()
+            {
+                return Err(
+                    Fault::new(Kind::NotFound, format!("bucket {bucket} does not exist")).into()
+                );
+            }
             match people {
                 true => people::list_given(endpoints, target.as_ref(), json).await,
                 false => list(endpoints, target.as_ref(), json).await,
