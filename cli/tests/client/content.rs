@@ -418,8 +418,8 @@ fn usage_errors_exit_with_status_2() {
     ] {
         assert_exit(&run(args), 2, "see --help");
     }
-    let lookups =
-        ["GET /api/v1/buckets/", "GET /api/v1/home", "/bucket?"].map(|it| peer.requests_with(it));
+    let lookups = ["GET /api/v1/buckets/", "GET /api/v1/home", "objects/box?"]
+        .map(|it| peer.requests_with(it));
     assert_eq!(
         peer.requests_with(""),
         lookups.iter().sum::<usize>(),

@@ -38,7 +38,7 @@ fn a_command_that_cannot_use_a_path_suggests_one_that_can() {
         ("mv docs/Copy/ docs/Moved/", 2, "mv docs/Copy/ docs/Moved/ -r"),
         ("rm docs/one docs/Moved", 2, "rm -r docs/Moved"),
         ("cat docs/one", 3, "restore docs/one"),
-        ("cp docs/Moved docs/x", 3, "restore -r docs/Moved/"),
+        ("cp docs/Moved docs/x", 3, "restore -r docs/Moved"),
         ("rm docs/Moved/Old", 2, "rm -r docs/Moved/Old"),
         ("rm --deleted docs/Moved/Old", 2, "rm -r docs/Moved/Old --deleted"),
         ("restore docs/two --version 1", 3, "versions docs/two"),

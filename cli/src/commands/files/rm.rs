@@ -16,6 +16,7 @@ use crate::args::parse::usage_fault;
 use crate::common::confirm::confirm;
 use crate::common::removal::{REQUESTS_IN_FLIGHT, Removals, RemovedRow, purge};
 use crate::common::{suggest, trash, vacated};
+use crate::paths::presence::{self, Presence};
 use crate::paths::{Resolver, Target, Use, folder_fault, name_of, not_pinned};
 
 /// Removes every target in order, and prints what was removed.
@@ -135,6 +136,12 @@ async fn job(
             || args.old_versions
             || location.prefix.is_empty()
             || !has_only_marker().await?)
+    {
+        return Err(folder_fault(&location, recursive(&location, args)));
+    }
+    if args.deleted
+        && !args.recursive
+        && presence::of(paths.endpoints, &location).await? == Presence::DeletedFolder
     {
         return Err(folder_fault(&location, recursive(&location, args)));
     }
