@@ -55,11 +55,14 @@ const IMPLIED: &[(&str, &[&str])] = &[
     ("mkdir", &["-p", "--parents"]),
 ];
 
-/// Removes `-h` from `du -h PATH` and `ls -h PATH`, where it asks for readable sizes and not for help.
+/// Removes `-h` from `df -h`, `du -h PATH` and `ls -h PATH`, where it asks for readable sizes and not for help.
 pub(super) fn without_units_flag(argv: &[OsString]) -> Vec<OsString> {
     match argv {
         [program, command, flag, path] if flag == "-h" && (command == "du" || command == "ls") => {
             vec![program.clone(), command.clone(), path.clone()]
+        }
+        [program, command, flag] if flag == "-h" && command == "df" => {
+            vec![program.clone(), command.clone()]
         }
         _ => argv.to_vec(),
     }
@@ -171,6 +174,7 @@ mod tests {
             ("list -lhR b/Work", "ls -r b/Work"),
             ("--profile list delete -R list", "--profile list rm -r list"),
             ("du -h b/Work", "du b/Work"),
+            ("df -h", "cluster status"),
             ("delete -- -R", "rm -- -R"),
             ("status --json", "cluster status --json"),
             ("machine list", "cluster peers"),

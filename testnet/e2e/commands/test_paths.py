@@ -236,6 +236,7 @@ def test_check(ann: Person) -> None:
             assert found == {"equal": 2, "differences": expected}, (first, second)
     ann.shoal("check", "a", "shoal://A")
     ann.shoal("check", "a", "shoal://Missing", status=3)
+    ann.shoal("check", "a/same", "shoal://A", status=2)
 
 
 def test_completion(ann: Person) -> None:

@@ -26,6 +26,10 @@ impl<'a> Opened<'a> {
     async fn of(location: &'a Location, options: &ConnectionOptions) -> Result<Self, Fault> {
         match location {
             Location::Local(path) if path.is_dir() => Ok(Self::Local(path)),
+            Location::Local(path) if path.exists() => Err(usage_fault(&format!(
+                "{} is a file, but check compares folders",
+                path.display()
+            ))),
             Location::Local(path) => {
                 let path = path.display();
                 Err(Fault::new(
