@@ -139,6 +139,7 @@ prepare() {
         friends:*'follow ls') eventually on 4 shoal stat home-admin/Ann/oslo.jpg && command="on 4 $command" ;;
         friends:*@(ann:|follow)*) eventually on 4 shoal cat ann:home-admin/Photos/oslo.jpg && command="on 4 $command" ;;
         search:*'notice period'*) eventually says lease.txt shoal search notice ;;
+        sharing:*'Family/ --user'*) shoal upload holiday.txt --to Family/ ;;
         sharing:*PASSWORD*) rm oslo.jpg && URL=$(shoal share create home-admin/Photos/oslo.jpg --password <<<"$PASSWORD") ;;
         sharing:*download*) URL=$(shoal share create home-admin/Photos/oslo.jpg) ;;
         sharing:*-T*) URL=$(shoal share create home-admin/Inbox/ --upload) ;;

@@ -110,7 +110,7 @@ prepare_inline() {
         'shoal upload'*) add scan.pdf --to shoal://docs/ ;;
         'shoal trash empty') shoal upload scan.pdf --to home-admin/old && shoal rm home-admin/old && add --yes ;;
         'shoal backup') add album --to home-admin/Backups/ ;;
-        'shoal share REMOTE') fill REMOTE photos/oslo.jpg ;;
+        'shoal share BUCKET/KEY') fill BUCKET/KEY photos/oslo.jpg ;;
         'shoal sync --preserve ~/Photos '*) mkdir -p ~/Photos && cp scan.pdf ~/Photos/ ;;
         'shoal sync'*) add album shoal://album ;;
         *'publish CID') fill CID "$(shoal upload --pin scan.pdf --json | grep -m 1 -oP '"cid": "\K[^"]+')" ;;

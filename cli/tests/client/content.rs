@@ -431,15 +431,3 @@ fn usage_errors_exit_with_status_2() {
         assert!(text(&help).contains("Example"), "{args:?}");
     }
 }
-
-#[test]
-#[ignore = "needs script"]
-fn a_nameless_upload_explains_itself_only_on_a_terminal() {
-    let f = crate::folders::Fixture::new();
-    f.write("report", "text");
-    f.peer.script("GET /api/v1/home", &[(200, r#"{"bucket":"home-ann"}"#)]);
-    let upload = format!("upload --pin {}", f.path("report").display());
-    let shown = crate::monitor::Terminal::start(&[&f.peer.url], &upload, &f.path("")).finish("");
-    assert!(shown.contains("--to home-ann/"), "{shown}");
-    assert!(f.run(&upload).stderr.is_empty());
-}

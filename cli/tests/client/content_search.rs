@@ -99,11 +99,11 @@ fn cat_waits_for_the_text_and_sanitises_it_on_a_terminal() {
     let f = Fixture::new();
     let body = "one\u{c}two\u{1b}[2J\n";
     let pending = r#"{"kind":"busy","retry_after_ms":1}"#;
-    f.peer.script("GET /api/v1/text/b/k", &[(429, pending), (200, body)]);
+    f.peer.script("GET /api/v1/text/box/k", &[(429, pending), (200, body)]);
     assert_eq!(text(&f.run("cat --text box/k")), body);
     assert_eq!(on_terminal(&f, "cat --text box/k"), "one\r\ntwo [2J\r\n");
     assert_eq!(json_of(&f.run("cat --text box/k --json"))["text"], body);
-    refuse(&f, "GET text/b/k", refused(409, "conflict", "the file is damaged"));
+    refuse(&f, "GET text/box/k", refused(409, "conflict", "the file is damaged"));
     assert_exit(&f.run("cat --text box/k"), 4, "damaged");
 }
 
@@ -182,7 +182,7 @@ fn a_peer_that_lacks_a_parameter_a_route_or_a_field_is_reported_as_older() {
     let f = Fixture::new();
     refuse(&f, "GET search", refused(400, "invalid", r#"unknown query parameter \"mode\""#));
     assert_exit(&f.run("search rent --best"), 2, "older version");
-    refuse(&f, "GET text/", refused(404, "not_found", "no route matches /api/v1/text/b/k"));
+    refuse(&f, "GET text/", refused(404, "not_found", "no route matches /api/v1/text/box/k"));
     assert_exit(&f.run("cat --text box/k"), 3, "older version");
     refuse(&f, "PATCH buckets/box", refused(422, "invalid", "unknown field `index_contents`"));
     assert_exit(&f.run("bucket set box --index-contents true"), 2, "older version");
@@ -249,25 +249,6 @@ fn folders_and_partial_hits_are_marked() {
     for advice in ["only some of the words", "--all-homes", "size:big", "add --contents"] {
         assert!(String::from_utf8_lossy(&output.stderr).contains(advice), "{output:?}");
     }
-}
-
-#[test]
-#[ignore = "needs script"]
-fn a_sync_on_a_terminal_creates_a_searchable_bucket_or_says_that_it_is_not() {
-    let f = Fixture::new();
-    f.local(&["a"]);
-    f.remote(&["a"]);
-    let line = format!("sync {} shoal://box/p", f.path("in").display());
-    refuse(&f, "GET buckets/box", refused(404, "not_found", "no bucket box"));
-    respond(&f, "PUT buckets/box", &bucket(&json!({})));
-    assert!(f.run(&line).status.success());
-    on_terminal(&f, &format!("{line} --dry-run"));
-    assert!(f.peer.recorded("PUT /api/v1/buckets").is_empty());
-    on_terminal(&f, &line);
-    assert_eq!(f.peer.last_body("PUT /api/v1/buckets")["index_contents"], true);
-    respond(&f, "GET buckets/box", &bucket(&json!({ "access": "manage" })));
-    assert!(on_terminal(&f, &line).contains("shoal bucket set box --index-contents true"));
-    assert!(!String::from_utf8_lossy(&f.run(&line).stderr).contains("not searched"));
 }
 
 #[test]

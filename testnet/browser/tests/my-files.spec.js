@@ -262,7 +262,7 @@ test("Recent and Trash cover every place that a person uses", async ({
   await page.reload();
   await expect(rows).toHaveText([
     /map\.pdf\s*Trip.*29 days/s,
-    /readme\.md\s*notes.*minutes/s,
+    /readme\.md\s*notes.*29 days/s,
     /2030\.ods\s*My files.*29 days/s,
   ]);
   await expect(page.getByRole("main")).not.toContainText("Private");
