@@ -171,7 +171,7 @@ prepare_inline() {
             command="prints 'daemon started' ${command@Q} && eventually on 3 shoald setup"
             ;;
         *'--from NAMES'*)
-            stopped_peer 1 && fill DISK... "/mnt/$machine-1"
+            stopped_peer 1 && fill DISK... "/mnt/$machine-1" && fill restored "saved$machine"
             fill NAMES "$(compgen -G "/mnt/$machine-1/rescue/names-*.copy.backup")"
             ;;
         *'recover --from FILE')

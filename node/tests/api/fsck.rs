@@ -2,6 +2,7 @@
 
 use protocol_api::{FsckPage, FsckState};
 use rustix::process::Signal;
+use serde_json::json;
 
 use super::daemon::{Daemon, Expect, eventually};
 
@@ -19,6 +20,7 @@ async fn pages_cover_every_live_version_and_pin_once() {
     for name in ["box/a", "box/deleted", "boxes/a"] {
         a0.put(name, name).await;
     }
+    a0.admin("PATCH /api/v1/buckets/box").json(&json!({ "keep_deleted_ms": 0 })).expect(200).await;
     let overwritten = a0.admin("PUT /api/v1/objects/box/a").body("new").send().await;
     overwritten.unwrap().error_for_status().unwrap();
     let deleted = a0.admin("DELETE /api/v1/objects/box/deleted").send().await;

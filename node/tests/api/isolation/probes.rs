@@ -45,6 +45,7 @@ fn values(route: &str, name: &str) -> Vec<&'static str> {
             vec!["true"]
         }
         "path" => vec!["$key"],
+        "in" => vec!["$bucket", "$bucket/$key"],
         "format" => vec!["raw", "car"],
         "delimiter" => vec!["/"],
         "at" => vec!["2025-01-01T00:00:00Z"],
