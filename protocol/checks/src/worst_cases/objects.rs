@@ -8,8 +8,8 @@ use protocol_metadata::metadata::s3::{
 use protocol_metadata::metadata::share::ShareOp;
 use protocol_metadata::metadata::trash::TrashOp;
 use protocol_metadata::metadata::{
-    Actor, BucketSetting, ClassOp, Content, Match, ObjectName, Op, Outcome, Precondition, QuotaOp,
-    SettingOp, Tag, query,
+    AccessOp, Actor, BucketSetting, ClassOp, Content, Match, ObjectName, Op, Outcome, Precondition,
+    QuotaOp, SettingOp, Tag, query,
 };
 
 use super::buckets::{add_webhooks, configure, lifecycle, publish, purge_op};
@@ -227,6 +227,8 @@ fn measure_writes(world: &mut World, large: &NewObject, version: u64) {
         ],
     );
 
+    // A drop box in a published bucket receives nothing.
+    world.run(Op::Access(AccessOp::SetBucketPublic { bucket: bucket(0), public: false }));
     // Each file finds more of the numbered names taken.
     let id = world.measure_and_run(owner(), world.drop_box_op());
     for _ in 0..10 {
@@ -243,6 +245,7 @@ fn measure_writes(world: &mut World, large: &NewObject, version: u64) {
         metadata: large.attributes.metadata.clone(),
     };
     world.measure(owner(), [receive, ShareOp::Revoke { id }].map(Op::Share));
+    world.run(publish());
 }
 
 fn set_version(change: VersionChange) -> Op {
