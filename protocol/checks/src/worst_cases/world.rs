@@ -10,8 +10,9 @@ use protocol_metadata::metadata::feed::apply_recording;
 use protocol_metadata::metadata::friends::Audience;
 use protocol_metadata::metadata::policy::RequestContext;
 use protocol_metadata::metadata::{
-    Actor, ClockReading, Command, ControlOp, Draft, FeatureLevel, Op, Outcome, Refusal, RequestId,
-    Role, SettingOp, Source, SourceError, StampedCommand, apply_stamped, meter, query, upload_in,
+    Actor, BucketSetting, ClockReading, Command, ControlOp, Draft, FeatureLevel, Op, Outcome,
+    Refusal, RequestId, Role, SettingOp, Source, SourceError, StampedCommand, apply_stamped, meter,
+    query, upload_in,
 };
 use serde::Serialize;
 
@@ -70,6 +71,11 @@ impl World {
         world.session = world.run(Op::OpenSession { raft_id: 1, ttl_ms: DAY_MS });
         world.run(Op::CreateUser { name: user(0), role: Role::User });
         world.run_as(owner(), Op::CreateBucket { name: bucket(0) });
+        if level >= FeatureLevel::PRIVATE_DEFAULTS {
+            // Deletions then become due after the grace period, together with the expired links.
+            let setting = BucketSetting::KeepDeleted(None);
+            world.run(Op::Setting(SettingOp::Bucket { name: bucket(0), setting }));
+        }
         world
     }
 
