@@ -296,6 +296,9 @@ fn run(seed: u64, level: FeatureLevel) -> Vec<(Op, bool)> {
     let (mut world, mut generator) = Generator::start_at(seed, level);
     generator.opens_buckets = false;
     let mut permissions = Permissions::default();
+    if level >= FeatureLevel::PRIVATE_DEFAULTS {
+        permissions.private.insert(bucket("pics"));
+    }
     let mut sent = Vec::new();
     for _ in 0..STEPS {
         let before = world.clone();
