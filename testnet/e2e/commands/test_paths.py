@@ -146,10 +146,12 @@ def test_every_form(ann: Person) -> None:
         assert traces[0] == traces[1], path
         if statuses[0] is None:
             complete.append(traces[0])
-    for trace in complete:
-        assert [step[:3] + step[4:] for step in trace[: len(READS)]] == [
-            step[:3] + step[4:] for step in complete[0][: len(READS)]
-        ]
+    # A share and a tree have markers for their folders, and the copy of a stored tree is a tree.
+    reads = [trace[: len(READS)] for trace in complete]
+    downloads = [[step[:3] for step in steps] for steps in reads]
+    copied = [[it for it in steps[-1][4] if not it[0].endswith("/")] for steps in reads]
+    assert downloads == [downloads[0]] * 10 and copied[:9] == [copied[0]] * 9, copied
+    assert ("/folder", cluster.api("GET", "objects/lab/tree?meta")["cid"], False) in copied[9]
     assert [trace == complete[0] for trace in complete[:6]] == [True] * 6
     buckets = {it["name"] for it in json.loads(ann.shoal("ls", "--json").stdout)["buckets"]}
     assert buckets == {"lab", "both", home}
