@@ -13,7 +13,7 @@ use cli_transfer::walk::{Dag, Link, Walk};
 use futures::stream::{self, StreamExt, TryStreamExt};
 use protocol_api::{BlockLookup, HeldBlocks, Object, ObjectOp, ObjectRequest};
 use protocol_base::dag::Block;
-use protocol_base::{Cid, Codec, Fault};
+use protocol_base::{Cid, Codec, Fault, Kind};
 use reqwest::Method;
 use tokio::sync::Semaphore;
 
@@ -100,9 +100,9 @@ pub async fn copy_content(
     let uploader =
         Uploader { endpoints, storage: Default::default(), progress: &Progress::hidden() };
     let (slots, counted) = (&Semaphore::new(BLOCK_REQUESTS_MAX), &Cell::new(0));
-    let commit = async {
+    let commit = async |looks_up| {
         let copied = BlockCopy { source, uploader, lease, slots, counted, operation }
-            .run(BTreeSet::new(), true)
+            .run(BTreeSet::new(), looks_up)
             .await?;
         let op = ObjectOp::Name {
             cid: source.root.to_string(),
@@ -117,7 +117,11 @@ pub async fn copy_content(
             .json(&ObjectRequest { op, metadata });
         request.conditions(conditions).timeout(commit_timeout(copied.count)).send(endpoints).await
     };
-    let committed = Box::pin(commit).await;
+    let committed = match Box::pin(commit(true)).await {
+        // A block that was left out may have belonged to another upload, which has ended since.
+        Err(fault) if fault.kind == Kind::Conflict => Box::pin(commit(false)).await,
+        committed => committed,
+    };
     lease.end(endpoints).await;
     committed
 }
