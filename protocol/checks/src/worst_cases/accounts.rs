@@ -36,7 +36,8 @@ fn issue(user: UserName, secret: Secret) -> Op {
 }
 
 /// Ends a login that made the most tokens, for the most administrators with the most sessions.
-fn dependent_tokens(world: &mut World) {
+pub(super) fn dependent_tokens(world: &mut World) {
+    world.state = "most dependent tokens";
     let holders: Vec<UserName> = (0..DEPENDENT_USERS_MAX).map(|it| padded(it, 60)).collect();
     for name in holders.iter().cloned() {
         world.run(Op::CreateUser { name, role: Role::Admin });
@@ -271,5 +272,4 @@ pub(super) fn administrators(world: &mut World) {
     }
     // The refusal's advice works.
     world.measure(admin(), [remove, disable]);
-    dependent_tokens(world);
 }

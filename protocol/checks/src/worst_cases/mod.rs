@@ -35,6 +35,7 @@ pub const GROUPS: &[fn(&mut World)] = &[
     accounts::namesakes,
     accounts::groups,
     accounts::administrators,
+    accounts::dependent_tokens,
     peers::members,
     peers::leases,
     options::largest_records,
