@@ -142,7 +142,7 @@ impl Confinement<'_> {
     ) -> Result<Option<&'static str>, Fault> {
         let Self { endpoints, folder, root, signer } = self;
         let cid = Cid::of(Codec::Raw, target);
-        // Whoever made a tree had all of it.
+        // The creator of a tree could read all of it, so its links may lead anywhere inside it.
         let mut readable = Some(String::new());
         if !folder.is_foreign() {
             let object = read_object(endpoints, &folder.listed_name(path), None).await?;
