@@ -94,7 +94,8 @@ fn a_move_leaves_the_history_for_30_days_if_it_would_gain_a_reader() {
         for target in ["drafts/offer", "drafts/offer", "team/other"] {
             cluster.put("ann", target).unwrap();
         }
-        for op in settings.clone() {
+        for op in settings.iter().cloned().chain([set("drafts", BucketSetting::KeepDeleted(None))])
+        {
             cluster.run("ann", op).unwrap();
         }
         cluster.run("ann", ops::rename(object("drafts/offer"), object("team/offer"))).unwrap();
@@ -104,6 +105,8 @@ fn a_move_leaves_the_history_for_30_days_if_it_would_gain_a_reader() {
         let page = trash::list(&cluster.state, &name("drafts"), &scope, None, cluster.now).unwrap();
         let left = page.rows.first().and_then(|(_, deleted)| deleted.left);
         assert_eq!(left.map(|it| it.as_millis()), stays.then_some(NEW_TRASH_MS.into()));
+        let checked = query::contents(&cluster.state, None, None, (10, u64::MAX)).unwrap().entries;
+        assert!(checked.iter().all(|it| !it.is_deleted), "fsck must cover that history");
     }
 }
 

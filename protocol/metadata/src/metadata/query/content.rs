@@ -11,7 +11,7 @@ use crate::metadata::lease::LeaseId;
 use crate::metadata::name::{BucketName, ObjectKey, ObjectName, UserName};
 use crate::metadata::source::{ApplyError, Source, SourceError};
 use crate::metadata::table::{self, corrupt_name, session_of};
-use crate::metadata::value::{Due, Lease, ObjectVersion, Pin, Upload};
+use crate::metadata::value::{Lease, ObjectVersion, Pin, Upload};
 
 /// Longest cursor text. It exceeds the encoding of any key.
 const CURSOR_CHARS_MAX: usize = 4096;
@@ -70,7 +70,8 @@ pub struct NamedContent {
     /// The upload that owns its blocks.
     pub upload: OwnerId,
     /// Whether this is a version of a deleted object that awaits its purge. It is false if the bucket
-    /// has its own trash period or a backup file holds the history, because users rely on restoring it.
+    /// has its own trash period, or a move or a backup file keeps the history, because users rely on
+    /// restoring it.
     pub is_deleted: bool,
 }
 
@@ -143,11 +144,8 @@ fn version_entry(
     };
     *previous = Some((name.clone(), current));
     // A versioned bucket keeps the versions below a delete marker.
-    let purge =
-        || keys::due_at(&Due::Object { bucket: name.bucket.clone(), key: name.key.clone() });
     let is_deleted = current.is_none()
-        && source.get(&purge())?.is_some()
-        && crate::metadata::trash::own_period(source, &name.bucket)?.is_none()
+        && crate::metadata::trash::has_only_grace(source, &name.bucket, &name.key)?
         && !is_held_by_backup(source, &name)?;
     Ok(row.content.map(|content| NamedContent {
         name: ContentName::Version { name, version: row.version, current },

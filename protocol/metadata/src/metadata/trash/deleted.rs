@@ -139,6 +139,18 @@ pub(in crate::metadata) fn deadline(
     Ok(extended.max(Some(scheduled)))
 }
 
+/// Returns whether a deleted object is kept only for the grace period. The history that a move leaves
+/// behind stays for as long as a new bucket's trash.
+pub(in crate::metadata) fn has_only_grace(
+    source: &dyn Source,
+    bucket: &BucketName,
+    key: &ObjectKey,
+) -> Result<bool, SourceError> {
+    let Some(purge) = deadline(source, bucket, key)? else { return Ok(false) };
+    Ok(own_period(source, bucket)?.is_none()
+        && deleted_at(source, bucket, key)?.is_none_or(|at| purge < at.after_millis(NEW_TRASH_MS)))
+}
+
 /// Returns the cluster time of a deletion. Below feature level 3, that was the wall time.
 fn deleted_at(
     source: &dyn Source,

@@ -24,7 +24,7 @@ pub use history::{RevertAction, RevertStep, check_revertible, has_expired_histor
 pub use scan::{Page, Scope};
 pub use trail::version_with;
 
-pub(super) use deleted::{deadline, markers_and_content};
+pub(super) use deleted::{deadline, has_only_grace, markers_and_content};
 pub(super) use history::{Difference, Earlier, difference};
 pub(super) use obstacle::{obstacle_to_time, obstacle_to_version};
 
