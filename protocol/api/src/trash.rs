@@ -89,6 +89,9 @@ pub enum TrashRequest {
         key: String,
         /// The time to return to (RFC 3339).
         at: String,
+        /// The `index` of a step of an undo plan.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        index: Option<String>,
         /// The step's `current` version; null requires that the object does not exist.
         current: Option<String>,
     },

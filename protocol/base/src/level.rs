@@ -22,6 +22,8 @@ impl FeatureLevel {
     /// New buckets are private, credentials can have a scope and end with their source, and the
     /// first publication needs an audience.
     pub const PRIVATE_DEFAULTS: Self = Self(8);
+    /// A restore to an earlier time follows the order of the log.
+    pub const REWIND: Self = Self(8);
 
     /// Checks that a cluster at this level can use a feature of level `required`.
     ///

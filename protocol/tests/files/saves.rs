@@ -162,7 +162,7 @@ fn a_restore_to_the_middle_of_a_save_gives_the_previous_content() {
     drive.script("rm d~; put d 2");
     let bucket = query::bucket(&drive.cluster.state, &name("box")).unwrap().unwrap();
     let scope = trash::Scope { prefix: String::new(), start: String::new(), limit: 10 };
-    let steps = trash::plan(&drive.cluster.state, &bucket, &scope, to).unwrap().rows;
+    let steps = trash::plan(&drive.cluster.state, &bucket, &scope, to.into()).unwrap().rows;
     assert_eq!(Vec::from_iter(steps.iter().map(|(_, it)| it.action)), [RevertAction::Restore; 2]);
     for key in ["d", "d~"] {
         let precondition = Precondition::default();

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use protocol_base::WallTime;
 use protocol_metadata::metadata::s3::{self, S3Op, UserMetadata, VersionChange};
-use protocol_metadata::metadata::trash::{self, TrashOp, TrashRefusal};
+use protocol_metadata::metadata::trash::{self, Point, TrashOp, TrashRefusal};
 use protocol_metadata::metadata::{
     Access, Actor, ListQuery, NamedObject, ObjectName, Op, Precondition, Refusal, Tag, Tags, query,
 };
@@ -12,6 +12,8 @@ use protocol_metadata::metadata::{
 use super::{cluster, delete, everything, keep_deleted, limit, rename, run, tag, versions, write};
 use crate::cluster::{Cluster, LATEST, grant, name, object, root};
 use crate::s3::store::{DAY_MS, change};
+
+const HOUR_MS: u64 = DAY_MS / 24;
 
 /// Returns the present time, and moves on from it.
 fn moment(cluster: &mut Cluster) -> WallTime {
@@ -32,22 +34,26 @@ fn tree(cluster: &Cluster, bucket: &str) -> BTreeMap<String, String> {
     listing.objects.into_iter().map(describe).collect()
 }
 
+fn point(cluster: &Cluster, time: WallTime) -> Point {
+    Point::resolve(&cluster.state, time, None).unwrap()
+}
+
 fn check(cluster: &Cluster, bucket: &str, to: WallTime) -> Result<(), TrashRefusal> {
     let record = query::bucket(&cluster.state, &name(bucket)).unwrap().unwrap();
-    trash::check_revertible(&cluster.state, &record, to).unwrap()
+    trash::check_revertible(&cluster.state, &record, point(cluster, to), cluster.now).unwrap()
 }
 
 /// Carries out the plan, and returns its steps as `ACTION KEY`.
 fn restore(cluster: &mut Cluster, bucket: &str, to: WallTime) -> Vec<String> {
     let record = query::bucket(&cluster.state, &name(bucket)).unwrap().unwrap();
-    let plan = trash::plan(&cluster.state, &record, &everything(), to).unwrap();
+    let plan = trash::plan(&cluster.state, &record, &everything(), point(cluster, to)).unwrap();
     let mut steps = Vec::new();
     for (key, step) in plan.rows {
         steps.push(format!("{} {key}", step.action.name()));
         let name = ObjectName { bucket: record.name.clone(), key };
         let precondition =
             step.current.map_or(Precondition::absent(), |it| Precondition::is(Tag::Version(it)));
-        let refusal = run(cluster, TrashOp::Revert { name, to, precondition }).err();
+        let refusal = run(cluster, TrashOp::Rewind { name, to, index: None, precondition }).err();
         assert_eq!(
             refusal,
             (step.action.name() == "lost").then(|| TrashRefusal::NotRetained.into())
@@ -66,6 +72,26 @@ fn expire_history(cluster: &mut Cluster) {
     while trash::has_expired_history(&cluster.state).unwrap() {
         cluster.apply(Actor::System, Op::Trash(TrashOp::ExpireHistory)).unwrap();
     }
+}
+
+#[test]
+fn files_from_before_a_correction_of_the_clock_stay() {
+    let cluster = &mut cluster();
+    write(cluster, "docs/old", "one");
+    cluster.now = cluster.now.after_millis(3 * HOUR_MS);
+    for key in ["docs/early", "docs/edited", "docs/deleted"] {
+        write(cluster, key, "first");
+        write(cluster, key, key);
+        cluster.pass(1000);
+    }
+    cluster.now = WallTime::from_unix_millis(cluster.now.as_unix_millis() - 3 * HOUR_MS);
+    cluster.pass(60_000);
+    let (before, to) = (tree(cluster, "docs"), moment(cluster));
+    write(cluster, "docs/edited", "a mistake");
+    write(cluster, "docs/new", "a mistake");
+    delete(cluster, "docs/deleted");
+    assert_eq!(restore(cluster, "docs", to), ["restore deleted", "restore edited", "delete new"]);
+    assert_eq!(tree(cluster, "docs"), before);
 }
 
 #[test]

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use node_peer::objects::{new_request, propose};
+use node_runtime::env::Env as _;
 use node_services::meta::Freshness;
 use protocol_base::limits::LIST_ROWS_MAX;
 use protocol_base::{Fault, Kind, WallTime};
@@ -93,11 +94,15 @@ impl BucketShares<'_> {
         let mut next = Some(String::new());
         while let Some(start) = next {
             let scope = trash::Scope { prefix: key.to_owned(), start, limit: 1 };
-            let page = self.read(move |state, name| match metadata::query::bucket(state, name)? {
-                Some(bucket) if trash::check_revertible(state, &bucket, to)?.is_ok() => {
-                    trash::plan(state, &bucket, &scope, to).map(Some)
+            let now = self.api.node.env().wall();
+            let page = self.read(move |state, name| {
+                let to = trash::Point::resolve(state, to, None)?;
+                match metadata::query::bucket(state, name)? {
+                    Some(bucket) if trash::check_revertible(state, &bucket, to, now)?.is_ok() => {
+                        trash::plan(state, &bucket, &scope, to).map(Some)
+                    }
+                    Some(_) | None => Ok(None),
                 }
-                Some(_) | None => Ok(None),
             });
             let Some(page) = page.await? else { return Ok(false) };
             if page.rows.iter().any(|(changed, _)| key.ends_with('/') || changed.as_str() == key) {

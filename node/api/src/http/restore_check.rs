@@ -13,7 +13,7 @@ use protocol_metadata::metadata::policy::Rights;
 use protocol_metadata::metadata::rehearsal::Rehearsal;
 use protocol_metadata::metadata::{BucketName, Command, Source, StampedCommand};
 
-use super::trash::op_of;
+use super::trash::{level_of, op_of};
 use super::{access, named};
 use crate::common::Api;
 use crate::common::auth::Caller;
@@ -31,8 +31,8 @@ pub(super) async fn check(
     Json(request): Json<RestoreCheck>,
 ) -> Result<Json<api::RestoreForecast>, Failure> {
     let bucket = named(BucketName::new(&bucket))?;
-    let earlier = commands_of(&api, &caller, &bucket, request.earlier)?;
-    let commands = commands_of(&api, &caller, &bucket, request.changes)?;
+    let earlier = commands_of(&api, &caller, &bucket, request.earlier).await?;
+    let commands = commands_of(&api, &caller, &bucket, request.changes).await?;
     let start = Rehearsal::after(request.added_bytes, request.added_objects);
     let read = move |state: &dyn Source, rights: &Rights| {
         let mut rehearsal = start;
@@ -46,7 +46,7 @@ pub(super) async fn check(
     Ok(Json(api::RestoreForecast::new(steps, rehearsal, read_error)))
 }
 
-fn commands_of(
+async fn commands_of(
     api: &Api,
     caller: &Caller,
     bucket: &BucketName,
@@ -56,13 +56,13 @@ fn commands_of(
         let limit = RestoreCheck::CHANGES_MAX;
         return Err(Failure::invalid(format!("a request can check {limit} changes at most")));
     }
-    let env = api.node.env();
+    let (env, level) = (api.node.env(), level_of(api).await?);
     let mut commands = Vec::new();
     for change in changes {
         if matches!(change, TrashRequest::Purge { .. }) {
             return Err(Failure::invalid("only the operations restore and revert can be checked"));
         }
-        let op = op_of(api, bucket.as_str(), change)?;
+        let op = op_of(api, level, bucket.as_str(), change)?;
         let command =
             Command { request: new_request(env), at: env.wall(), actor: caller.actor(), op };
         let client = Some((**caller.principal.context()).clone());

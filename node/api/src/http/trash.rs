@@ -8,14 +8,17 @@ use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
 use node_peer::objects::{new_request, propose};
 use node_runtime::env::Env as _;
+use node_services::meta::Freshness;
 use protocol_api::{self as api, TrashRequest};
 use protocol_base::{Fault, WallTime};
 use protocol_metadata::metadata::path_grant::history::SharedHistory;
 use protocol_metadata::metadata::policy::{Action, Operation, Rights};
 use protocol_metadata::metadata::trash::late_edit::restore_gains_readers;
-use protocol_metadata::metadata::trash::{self, Deleted, RevertStep, Scope, TrashOp, TrashRefusal};
+use protocol_metadata::metadata::trash::{
+    self, Deleted, Point, RevertStep, Scope, TrashOp, TrashRefusal,
+};
 use protocol_metadata::metadata::{
-    BucketName, ObjectKey, Op, Outcome, Precondition, Refusal, Source, Tag,
+    BucketName, FeatureLevel, ObjectKey, Op, Outcome, Precondition, Refusal, Source, Tag, query,
 };
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
@@ -133,9 +136,11 @@ async fn plan(
             rights,
             &Operation::listing(Action::ListBucketVersions, &scope.prefix, None),
         )?;
+        let to = Point::resolve(state, to, None)?;
         let history = SharedHistory::new(state, rights);
         history.check_time(&scope.prefix, to)?.map_err(explained).map_err(refused)?;
-        trash::check_revertible(state, rights.bucket(), to)?.map_err(explained).map_err(refused)?;
+        let revertible = trash::check_revertible(state, rights.bucket(), to, now)?;
+        revertible.map_err(explained).map_err(refused)?;
         let page = trash::plan(state, rights.bucket(), &scope, to)?;
         let steps = page.rows.into_iter().map(step).collect();
         Ok(api::RestorePlan { steps, undo_at: time_text(undo_at), next: page.next })
@@ -160,13 +165,17 @@ fn explained(refusal: TrashRefusal) -> Fault {
     fault
 }
 
-pub(super) fn past_time(text: &str, now: WallTime) -> Result<WallTime, Failure> {
+fn parse_time(text: &str) -> Result<WallTime, Failure> {
     let parsed = OffsetDateTime::parse(text, &Rfc3339).ok();
     let millis =
         parsed.and_then(|time| u64::try_from(time.unix_timestamp_nanos() / 1_000_000).ok());
-    let time = millis.map(WallTime::from_unix_millis).ok_or_else(|| {
+    millis.map(WallTime::from_unix_millis).ok_or_else(|| {
         Failure::invalid(format!("at={text:?} is not a time such as 2026-05-17T09:30:00Z"))
-    })?;
+    })
+}
+
+pub(super) fn past_time(text: &str, now: WallTime) -> Result<WallTime, Failure> {
+    let time = parse_time(text)?;
     if time.since(now) > FUTURE_MAX {
         let detail = format!("{text} is in the future; this peer's time is {}", time_text(now));
         return Err(Failure::invalid(detail));
@@ -184,7 +193,7 @@ async fn change(
     headers: HeaderMap,
     Json(request): Json<TrashRequest>,
 ) -> Result<StatusCode, Failure> {
-    let op = op_of(&api, &bucket, request)?;
+    let op = op_of(&api, level_of(&api).await?, &bucket, request)?;
     let mut outcome = proposed(&api, &caller, &headers, op.clone()).await?;
     // One command purges a bounded number of versions.
     while matches!(outcome, Outcome::Purged { more: true, .. }) {
@@ -194,7 +203,16 @@ async fn change(
     Ok(StatusCode::NO_CONTENT)
 }
 
-pub(super) fn op_of(api: &Api, bucket: &str, request: TrashRequest) -> Result<Op, Failure> {
+pub(super) async fn level_of(api: &Api) -> Result<FeatureLevel, Fault> {
+    api.node.meta().read(Freshness::Local, query::level).await
+}
+
+pub(super) fn op_of(
+    api: &Api,
+    level: FeatureLevel,
+    bucket: &str,
+    request: TrashRequest,
+) -> Result<Op, Failure> {
     Ok(Op::Trash(match request {
         TrashRequest::Restore { key, version } => {
             let name = name_of(bucket, &key)?;
@@ -204,13 +222,23 @@ pub(super) fn op_of(api: &Api, bucket: &str, request: TrashRequest) -> Result<Op
         TrashRequest::Purge { key, marker } => {
             TrashOp::Discard { name: name_of(bucket, &key)?, marker: version_of(&marker)? }
         }
-        TrashRequest::Revert { key, at, current } => TrashOp::Revert {
-            name: name_of(bucket, &key)?,
-            to: past_time(&at, api.node.env().wall())?,
-            precondition: match current {
+        TrashRequest::Revert { key, at, index, current } => {
+            let name = name_of(bucket, &key)?;
+            let index = index.as_deref().map(version_of).transpose()?;
+            // The timestamp of a recorded change may come from a clock that was ahead.
+            let to = match index {
+                Some(_) => parse_time(&at)?,
+                None => past_time(&at, api.node.env().wall())?,
+            };
+            let precondition = match current {
                 Some(version) => Precondition::is(Tag::Version(version_of(&version)?)),
                 None => Precondition::absent(),
-            },
-        },
+            };
+            if level < FeatureLevel::REWIND {
+                TrashOp::Revert { name, to, precondition }
+            } else {
+                TrashOp::Rewind { name, to, index, precondition }
+            }
+        }
     }))
 }

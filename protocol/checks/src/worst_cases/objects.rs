@@ -265,6 +265,9 @@ pub(super) fn amendments(world: &mut World) {
     world.run(slow_policy(Subject::Name));
     world.run(keep_versions(Some(KEEP_VERSIONS_MAX)));
     let revert = TrashOp::Revert { name: object(0), to, precondition: Precondition::default() };
+    let precondition = Precondition::default();
+    let rewind = TrashOp::Rewind { name: object(0), to, index: None, precondition };
+    world.measure(owner(), [Op::Trash(rewind)]);
     let reverted = world.attempt(owner(), Op::Trash(revert));
     assert!(matches!(reverted, Ok(Outcome::Written(_))), "{reverted:?}");
     world.elapsed_ms += HISTORY_MS_MIN;

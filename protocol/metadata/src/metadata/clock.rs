@@ -20,6 +20,12 @@ use super::value::ObjectVersion;
 /// Cluster time between checkpoints, and so the most by which a version's age is underestimated.
 pub(super) const CHECKPOINT_INTERVAL_MS: u64 = 3_600_000;
 
+/// A wall clock that leaves cluster time by more than this has jumped. Leaders' clocks differ by less.
+pub(super) const JUMP_MS_MIN: u64 = 10_000;
+
+/// The newest corrections that a search reads. A change needs a new feature level.
+const CORRECTIONS_MAX: usize = 64;
+
 /// The start of 2024. An earlier wall time comes from a machine whose clock was never set.
 pub(super) const PLAUSIBLE_FROM: WallTime = WallTime::from_unix_millis(1_704_067_200_000);
 
@@ -124,6 +130,26 @@ pub(super) fn checkpoints() -> Key {
 
 pub(super) fn checkpoint_key(index: u64) -> Vec<u8> {
     checkpoints().number(index).end()
+}
+
+fn corrections() -> Key {
+    Key::of(letter::CLOCK).bytes(b"b")
+}
+
+/// The wall clock went back after the command at `index`. The value is the time of that command by
+/// the corrected clock. From feature level 8.
+pub(super) fn correction_key(index: u64) -> Vec<u8> {
+    corrections().number(!index).end()
+}
+
+/// Returns the log index of the last correction of the wall clock up to `time`, or else zero.
+pub(super) fn corrected_by(source: &dyn Source, time: WallTime) -> Result<u64, ApplyError> {
+    for (row, value) in table::rows(source, &corrections().end(), None, CORRECTIONS_MAX)? {
+        if table::value::<WallTime>(&row, &value)? <= time {
+            return Ok(!table::number_in(&row)?);
+        }
+    }
+    Ok(0)
 }
 
 pub(super) fn times_key(bucket: &BucketName, key: &ObjectKey, version: u64) -> Vec<u8> {

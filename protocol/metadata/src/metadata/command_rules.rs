@@ -287,6 +287,7 @@ impl TrashOp {
             | Self::Revert { .. }
             | Self::ExpireHistory => (DATA_SAFETY, Never),
             Self::ReportRename { .. } => (feature::FOLDER_RENAMES, Never),
+            Self::Rewind { .. } => (feature::REWIND, Never),
         }
     }
 }

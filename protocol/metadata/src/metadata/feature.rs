@@ -78,5 +78,7 @@ pub(crate) const PART_TIME: FeatureLevel = FeatureLevel(7);
 
 /// The trash period that every new native bucket stores.
 pub(crate) const NEW_TRASH: FeatureLevel = FeatureLevel(8);
+/// Restores in the order of the log, and the records of clock corrections and of authors.
+pub(crate) const REWIND: FeatureLevel = FeatureLevel::REWIND;
 /// Private new buckets, scopes, password logins, and the other rules that close a leak.
 pub(crate) const PRIVATE_DEFAULTS: FeatureLevel = FeatureLevel::PRIVATE_DEFAULTS;

@@ -113,9 +113,10 @@ fn obstacle_to(
     bucket: &Bucket,
     op: &Op,
 ) -> Result<Option<String>, ApplyError> {
-    if let Op::Trash(TrashOp::Revert { name, to, .. }) = op {
-        obstacle_to_time(source, bucket, &name.key, *to)
-    } else if let Op::Trash(TrashOp::Undelete { name, version }) = op {
+    let Op::Trash(op) = op else { return Ok(None) };
+    if let Some((name, to)) = op.destination(source)? {
+        obstacle_to_time(source, bucket, &name.key, to)
+    } else if let TrashOp::Undelete { name, version } = op {
         obstacle_to_version(source, bucket, &name.key, *version)
     } else {
         Ok(None)

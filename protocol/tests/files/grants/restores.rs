@@ -39,7 +39,7 @@ impl Drive {
     fn restore(&mut self, prefix: &str, to: WallTime) {
         let bucket = query::bucket(&self.cluster.state, &name("box")).unwrap().unwrap();
         let scope = trash::Scope { prefix: prefix.into(), start: String::new(), limit: 100 };
-        let mut steps = trash::plan(&self.cluster.state, &bucket, &scope, to).unwrap().rows;
+        let mut steps = trash::plan(&self.cluster.state, &bucket, &scope, to.into()).unwrap().rows;
         steps.sort_by_key(|(_, step)| step.action == RevertAction::Delete);
         for (key, _) in steps {
             let precondition = Precondition::default();

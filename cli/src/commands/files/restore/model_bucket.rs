@@ -183,7 +183,7 @@ impl ModelBucket {
             });
             return Changes::from_trash(versions.collect());
         };
-        let rows = trash::plan(&self.state, &self.record(), &scope, to).unwrap().rows;
+        let rows = trash::plan(&self.state, &self.record(), &scope, to.into()).unwrap().rows;
         let steps = rows.into_iter().map(|(key, step)| RestoreStep {
             key: key.into(),
             action: step.action.name().to_owned(),
@@ -212,7 +212,7 @@ pub(super) fn op_of(request: &TrashRequest) -> Op {
     if let TrashRequest::Restore { key, version } = request {
         return Op::Trash(TrashOp::Undelete { name: name(key), version: version.parse().unwrap() });
     }
-    let TrashRequest::Revert { key, at, current } = request else { panic!("a restore purges") };
+    let TrashRequest::Revert { key, at, current, .. } = request else { panic!("a restore purges") };
     let current = current.as_ref().map(|version| Tag::Version(version.parse().unwrap()));
     Op::Trash(TrashOp::Revert {
         name: name(key),

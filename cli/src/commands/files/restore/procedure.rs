@@ -53,7 +53,8 @@ impl Changes {
     pub(super) fn to_time(steps: Vec<RestoreStep>, at: &str) -> Self {
         let mut changes = Self::default();
         for RestoreStep { key, action, current } in steps {
-            let request = TrashRequest::Revert { key: key.clone(), at: at.to_owned(), current };
+            let request =
+                TrashRequest::Revert { key: key.clone(), at: at.to_owned(), index: None, current };
             match action.as_str() {
                 "lost" => changes.not_retained.push(key),
                 "delete" => changes.deletions.push(Change { key, is_deletion: true, request }),

@@ -151,7 +151,12 @@ pub(in crate::metadata) fn at_stake(
     source: &dyn Source,
     op: &Op,
 ) -> Result<Vec<(Sharing, String)>, SourceError> {
-    let Op::Trash(TrashOp::Revert { name, .. } | TrashOp::Undelete { name, .. }) = op else {
+    let Op::Trash(
+        TrashOp::Revert { name, .. }
+        | TrashOp::Rewind { name, .. }
+        | TrashOp::Undelete { name, .. },
+    ) = op
+    else {
         return Ok(Vec::new());
     };
     covering(source, name)

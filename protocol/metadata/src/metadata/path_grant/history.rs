@@ -11,7 +11,7 @@ use bytes::Bytes;
 use protocol_base::fault_injection::{Bug, Bugs};
 use protocol_base::limits::SCAN_ROWS;
 use protocol_base::limits::cost::PAGE_COST_MAX;
-use protocol_base::{Fault, Kind, WallTime};
+use protocol_base::{Fault, Kind};
 
 use super::query::load;
 use super::rows::{self, Audience, SharedPath};
@@ -19,7 +19,7 @@ use crate::metadata::name::ObjectKey;
 use crate::metadata::policy::Rights;
 use crate::metadata::source::{Source, SourceError};
 use crate::metadata::trash::lineage::Position;
-use crate::metadata::trash::{self, TrashRefusal};
+use crate::metadata::trash::{self, Point, TrashRefusal};
 use crate::metadata::{keys, query, s3, table};
 
 /// Cost of the lookups that find a row to be hidden. Its key and a permission check add to it.
@@ -65,16 +65,18 @@ impl<'a> SharedHistory<'a> {
         Err(Fault::new(Kind::Denied, detail))
     }
 
-    /// Checks that the requester's history of a key or prefix reaches back to a time.
+    /// Checks that the requester's history of a key or prefix reaches back to a point.
     pub fn check_time(
         &self,
         key: &str,
-        to: WallTime,
+        to: Point,
     ) -> Result<Result<(), TrashRefusal>, SourceError> {
-        let start = self.starts(key)?.into_values().map(|(at, _)| at).min();
+        let start = self.starts(key)?.into_values().min();
         let bucket = self.rights.bucket().name.clone();
         Ok(match start {
-            Some(start) if to < start => Err(TrashRefusal::BeforeHistory { bucket, start }),
+            Some((start, index)) if to.precedes((start, index)) => {
+                Err(TrashRefusal::BeforeHistory { bucket, start })
+            }
             Some(_) | None => Ok(()),
         })
     }

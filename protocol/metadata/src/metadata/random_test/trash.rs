@@ -32,7 +32,13 @@ impl Generator {
             4 => TrashOp::ExpireHistory,
             _ => {
                 let to = WallTime::from_unix_millis(world.at.as_unix_millis() - self.below(5000));
-                TrashOp::Revert { name, to, precondition: Precondition::default() }
+                let precondition = Precondition::default();
+                match self.below(3) {
+                    0 => {
+                        TrashOp::Rewind { name, to, index: numbers.first().copied(), precondition }
+                    }
+                    _ => TrashOp::Revert { name, to, precondition },
+                }
             }
         })
     }
@@ -61,8 +67,10 @@ pub(super) fn check(world: &World) {
     }
     let expiring: BTreeSet<Vec<u8>> = section(5).map(|key| rows::expiring(&key).to_vec()).collect();
     let former_keys = world.map.keys().filter(|key| key.starts_with(&[keys::table::FILE, 9]));
-    let records =
-        [3, 4, 6, 7, 10].into_iter().flat_map(section).chain(former_keys.map(|key| key.to_vec()));
+    let records = [3, 4, 6, 7, 10, 11]
+        .into_iter()
+        .flat_map(section)
+        .chain(former_keys.map(|key| key.to_vec()));
     assert_eq!(expiring, records.collect(), "every record expires");
 }
 
@@ -90,7 +98,7 @@ fn check_revert(
     let mut start = Some(String::new());
     while let Some(next) = start {
         let scope = Scope { prefix: String::new(), start: next, limit: 2 };
-        let page = trash::plan(&world.map, bucket, &scope, to).unwrap();
+        let page = trash::plan(&world.map, bucket, &scope, to.into()).unwrap();
         actions.extend(page.rows.into_iter().map(|(key, step)| (key, step.action)));
         start = page.next;
     }
@@ -145,7 +153,9 @@ fn a_restore_gives_the_state_of_that_time_or_reports_its_loss() {
             }
             for record in query::buckets(&world.map, None, 10).unwrap() {
                 for (to, then) in states.iter().step_by(5) {
-                    match trash::check_revertible(&world.map, &record, *to).unwrap() {
+                    match trash::check_revertible(&world.map, &record, (*to).into(), world.at)
+                        .unwrap()
+                    {
                         Ok(()) => check_revert(&world, &record, (*to, then), &mut seen),
                         Err(TrashRefusal::BeforeHistory { .. }) => _ = seen.insert("too early"),
                         Err(_) => {}

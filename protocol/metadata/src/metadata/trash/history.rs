@@ -8,14 +8,15 @@
 use protocol_base::WallTime;
 use protocol_base::limits::HISTORY_FORWARDS_MAX;
 
-use super::TrashRefusal;
-use super::rows::{self, BucketTrash, Forward, Labels, Replaced};
+use super::point::FIRST_INDEX;
+use super::rows::{self, BucketTrash, Forward, Labels};
 use super::scan::{Page, Scope, scan};
+use super::{Point, TrashRefusal};
 use crate::metadata::name::{ObjectKey, ObjectName};
 use crate::metadata::s3::{self, Attributes, Version, Versioning};
 use crate::metadata::source::{ApplyError, Source, SourceError};
 use crate::metadata::value::{Bucket, ObjectVersion};
-use crate::metadata::{keys, query, table};
+use crate::metadata::{files, keys, query, table};
 
 /// What returns an object to an earlier time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,48 +67,75 @@ pub(in crate::metadata) struct Earlier {
     pub(in crate::metadata) original: Version,
 }
 
-/// Checks that the objects of a bucket can return to a time, and that this could be undone.
+/// Returns the time up to which a bucket's changes may have no record.
+pub(super) fn start_of(
+    source: &dyn Source,
+    bucket: &Bucket,
+) -> Result<Option<WallTime>, ApplyError> {
+    let upgraded: Option<WallTime> = table::get(source, &rows::history_start())?;
+    Ok(upgraded.max(BucketTrash::of(source, &bucket.name)?.history_start))
+}
+
+/// Checks that the objects of a bucket can return to a point, and that this could be undone.
 pub fn check_revertible(
     source: &dyn Source,
     bucket: &Bucket,
-    to: WallTime,
+    to: Point,
+    now: WallTime,
 ) -> Result<Result<(), TrashRefusal>, SourceError> {
     let name = bucket.name.clone();
     let mode = s3::query::config(source, &name)?.versioning;
-    let upgraded: Option<WallTime> = table::get(source, &rows::history_start())?;
-    let start = upgraded.max(BucketTrash::of(source, &name)?.history_start);
-    let start = start.map_or(bucket.created, |start| start.max(bucket.created));
+    let mut starts = [start_of(source, bucket)?, Some(bucket.created)];
+    if to.index > FIRST_INDEX {
+        // A start in the future comes from a clock that has been corrected since.
+        starts[0].take_if(|start| *start > now);
+        let created: Option<u64> = table::get(source, &files::rows::bucket_created(&name))?;
+        starts[1].take_if(|_| created.is_some_and(|it| it - 1 <= to.index));
+    }
+    let start = starts.into_iter().flatten().max().unwrap_or_default();
     Ok(if mode == Versioning::Unversioned {
         Err(TrashRefusal::Unversioned(name))
     } else if mode == Versioning::Suspended || bucket.keep_versions == Some(1) {
         Err(TrashRefusal::Irreversible(name))
-    } else if to < start {
+    } else if to.time < start {
         Err(TrashRefusal::BeforeHistory { bucket: name, start })
     } else {
         Ok(())
     })
 }
 
-/// Returns a page of the objects that differ from their state at a time. The result is exact only
-/// if [`check_revertible`] accepts that time.
+/// Returns a page of the objects that differ from their state at a point. The result is exact only
+/// if [`check_revertible`] accepts that point.
 pub fn plan(
     source: &dyn Source,
     bucket: &Bucket,
     scope: &Scope,
-    to: WallTime,
+    to: Point,
 ) -> Result<Page<RevertStep>, SourceError> {
-    let examine = |key: &ObjectKey| -> Result<Option<RevertStep>, ApplyError> {
-        let current = query::object(source, &bucket.name, key)?;
-        let action = match difference(source, bucket, key, current.as_ref(), to)? {
-            Difference::Same => return Ok(None),
-            Difference::Created => RevertAction::Delete,
-            Difference::Lost => RevertAction::Lost,
-            Difference::Changed(_) => RevertAction::Restore,
-        };
-        Ok(Some(RevertStep { action, current: current.map(|current| current.version) }))
+    let examine = |key: &ObjectKey| Ok(step_to(source, bucket, key, to)?);
+    Ok(scan(source, &tables_of(bucket), scope, None, examine)?)
+}
+
+/// Returns the tables that together name every key that exists or has changed.
+pub(super) fn tables_of(bucket: &Bucket) -> [Vec<u8>; 2] {
+    [keys::objects(&bucket.name).end(), rows::changes_in(bucket).end()]
+}
+
+/// Like [`plan`], for one object.
+pub fn step_to(
+    source: &dyn Source,
+    bucket: &Bucket,
+    key: &ObjectKey,
+    to: Point,
+) -> Result<Option<RevertStep>, SourceError> {
+    let current = query::object(source, &bucket.name, key)?;
+    let action = match difference(source, bucket, key, current.as_ref(), to)? {
+        Difference::Same => return Ok(None),
+        Difference::Created => RevertAction::Delete,
+        Difference::Lost => RevertAction::Lost,
+        Difference::Changed(_) => RevertAction::Restore,
     };
-    let tables = [keys::objects(&bucket.name).end(), rows::changes_in(bucket).end()];
-    Ok(scan(source, &tables, scope, None, examine)?)
+    Ok(Some(RevertStep { action, current: current.map(|current| current.version) }))
 }
 
 /// Returns whether [`super::TrashOp::ExpireHistory`] has work.
@@ -122,16 +150,13 @@ pub(in crate::metadata) fn difference(
     bucket: &Bucket,
     key: &ObjectKey,
     current: Option<&ObjectVersion>,
-    to: WallTime,
+    to: Point,
 ) -> Result<Difference, ApplyError> {
-    let prefix = rows::changes_of(bucket, key);
-    let from = rows::change(bucket, key, to, u64::MAX);
-    let next = table::values::<Option<Replaced>>(source, &prefix.end(), Some(&from), 1)?.pop();
-    let Some(replaced) = next else {
-        let is_new = current.is_some_and(|current| current.modified > to);
+    let Some((_, replaced)) = to.next_change(source, bucket, key)? else {
+        let is_new = current.is_some_and(|it| to.precedes((it.modified, it.version)));
         return Ok(if is_new { Difference::Created } else { Difference::Same });
     };
-    let Some(replaced) = replaced.filter(|replaced| replaced.modified <= to) else {
+    let Some(replaced) = replaced.filter(|it| !to.precedes((it.modified, it.version))) else {
         return Ok(if current.is_some() { Difference::Created } else { Difference::Same });
     };
     let name = ObjectName { bucket: bucket.name.clone(), key: key.clone() };

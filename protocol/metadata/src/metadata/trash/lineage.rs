@@ -28,18 +28,6 @@ pub(super) fn split_change(row: &[u8]) -> Result<(&[u8], Position), ApplyError> 
     Ok((without_last(17), (at, table::number_in(row)?)))
 }
 
-/// Returns the command that replaced or removed the version that a key had at a time.
-pub(in crate::metadata) fn first_change_after(
-    source: &dyn Source,
-    bucket: &Bucket,
-    key: &ObjectKey,
-    time: WallTime,
-) -> Result<Option<Position>, ApplyError> {
-    let from = rows::change(bucket, key, time, u64::MAX);
-    let found = table::rows(source, &rows::changes_of(bucket, key).end(), Some(&from), 1)?.pop();
-    found.map(|(row, _)| Ok(split_change(&row)?.1)).transpose()
-}
-
 /// Returns a time since which a file or folder is known to have had its name without interruption.
 pub(in crate::metadata) fn named_since(
     source: &dyn Source,

@@ -7,6 +7,7 @@ mod history;
 pub mod late_edit;
 pub mod lineage;
 mod obstacle;
+mod point;
 pub mod renamed_folder;
 pub(super) mod rows;
 mod scan;
@@ -18,9 +19,11 @@ use serde::{Deserialize, Serialize};
 
 use super::name::{BucketName, ObjectKey, ObjectName};
 use super::precondition::Precondition;
+use super::source::{Source, SourceError};
 
 pub use deleted::{Deleted, lacks_period, list, own_period, period, short_periods};
-pub use history::{RevertAction, RevertStep, check_revertible, has_expired_history, plan};
+pub use history::{RevertAction, RevertStep, check_revertible, has_expired_history, plan, step_to};
+pub use point::Point;
 pub use scan::{Page, Scope};
 pub use trail::version_with;
 
@@ -42,6 +45,27 @@ pub enum TrashOp {
     ExpireHistory,
     /// Claims that a folder was renamed, after its last file has moved. From feature level 7.
     ReportRename { bucket: BucketName, from: ObjectKey, to: ObjectKey },
+    /// Like [`Self::Revert`], to the [`Point`] that [`Point::resolve`] returns. From feature level 8.
+    Rewind { name: ObjectName, to: WallTime, index: Option<u64>, precondition: Precondition },
+}
+
+impl TrashOp {
+    /// Returns the object that the command returns to an earlier point, and that point.
+    pub(super) fn destination(
+        &self,
+        source: &dyn Source,
+    ) -> Result<Option<(&ObjectName, Point)>, SourceError> {
+        Ok(match self {
+            Self::Revert { name, to, .. } => Some((name, Point::from(*to))),
+            Self::Rewind { name, to, index, .. } => {
+                Some((name, Point::resolve(source, *to, *index)?))
+            }
+            Self::Undelete { .. }
+            | Self::Discard { .. }
+            | Self::ExpireHistory
+            | Self::ReportRename { .. } => None,
+        })
+    }
 }
 
 /// Why a command for the trash was rejected. Variants are only appended.

@@ -3,9 +3,7 @@
 //! A bucket can hold both `notes` and `notes/a`, but a file system or a WebDAV client shows only one
 //! of them. A restore brings such a pair back only if it existed before.
 
-use protocol_base::WallTime;
-
-use super::rows::{self, Replaced};
+use super::{Point, rows};
 use crate::metadata::name::ObjectKey;
 use crate::metadata::source::{ApplyError, Source};
 use crate::metadata::value::{Bucket, ObjectVersion};
@@ -30,9 +28,9 @@ pub(in crate::metadata) fn obstacle_to_version(
         let has_returned = !table::rows(source, &changes, Some(&since), 1)?.is_empty();
         let was_live_at_later_write = if old.version < current.version {
             current.version < marker.version
-                && existed_at(source, bucket, key, &old, current.modified)?
+                && existed_at(source, bucket, key, &old, current.modified.into())?
         } else {
-            existed_at(source, bucket, other, current, old.modified)?
+            existed_at(source, bucket, other, current, old.modified.into())?
         };
         Ok(has_returned && was_live_at_later_write)
     })
@@ -43,7 +41,7 @@ pub(in crate::metadata) fn obstacle_to_time(
     source: &dyn Source,
     bucket: &Bucket,
     key: &ObjectKey,
-    to: WallTime,
+    to: Point,
 ) -> Result<Option<String>, ApplyError> {
     find(source, bucket, key, |other, current| existed_at(source, bucket, other, current, to))
 }
@@ -84,12 +82,10 @@ fn existed_at(
     bucket: &Bucket,
     key: &ObjectKey,
     current: &ObjectVersion,
-    at: WallTime,
+    at: Point,
 ) -> Result<bool, ApplyError> {
-    let changes = rows::changes_of(bucket, key).end();
-    let after = rows::change(bucket, key, at, u64::MAX);
-    Ok(match table::values::<Option<Replaced>>(source, &changes, Some(&after), 1)?.pop() {
-        Some(replaced) => replaced.is_some_and(|replaced| replaced.modified <= at),
-        None => current.modified <= at,
+    Ok(match at.next_change(source, bucket, key)? {
+        Some((_, replaced)) => replaced.is_some_and(|it| !at.precedes((it.modified, it.version))),
+        None => !at.precedes((current.modified, current.version)),
     })
 }

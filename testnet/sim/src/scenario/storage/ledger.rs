@@ -189,7 +189,11 @@ impl Ledger {
         let date = command.at.max(self.world.date().after_millis(CLOCK_ERROR_MS));
         let mut times = before.times.advance(&before.view, &after, proposed, date);
         let view = Arc::new(after);
-        times.timeline.push(timestamp(command.at, query::cluster_clock(&inner.state)?), &view);
+        times.timeline.push(
+            timestamp(command.at, query::cluster_clock(&inner.state)?),
+            index,
+            &view,
+        );
         inner.history.push(Snapshot { index, proposed, view, times });
         inner.notices.extend(notices);
         for name in events {

@@ -16,7 +16,7 @@ use crate::metadata::policy::{Acl, Action, Operation};
 use crate::metadata::precondition::Precondition;
 use crate::metadata::s3::{self, S3Refusal, Version, Versioning};
 use crate::metadata::trash::rows::{self, BucketTrash};
-use crate::metadata::trash::{self, Difference, Earlier, TrashOp, TrashRefusal};
+use crate::metadata::trash::{self, Difference, Earlier, Point, TrashOp, TrashRefusal};
 use crate::metadata::value::{Bucket, Content, Due, ObjectVersion};
 
 impl From<TrashRefusal> for Stop {
@@ -31,7 +31,13 @@ impl Step<'_> {
         match op {
             TrashOp::Undelete { name, version } => self.undelete(name, *version),
             TrashOp::Discard { name, marker } => self.discard(name, *marker),
-            TrashOp::Revert { name, to, precondition } => self.revert(name, *to, precondition),
+            TrashOp::Revert { name, to, precondition } => {
+                self.revert(name, Point::from(*to), precondition)
+            }
+            TrashOp::Rewind { name, to, index, precondition } => {
+                self.require_level(feature::REWIND)?;
+                self.revert(name, Point::resolve(&self.draft, *to, *index)?, precondition)
+            }
             TrashOp::ExpireHistory => self.expire_history(),
             TrashOp::ReportRename { bucket, from, to } => self.confirm_rename(bucket, from, to),
         }
@@ -199,7 +205,7 @@ impl Step<'_> {
     fn revert(
         &mut self,
         name: &ObjectName,
-        to: WallTime,
+        to: Point,
         precondition: &Precondition,
     ) -> Result<Outcome, Stop> {
         let ObjectName { bucket, key } = name;
@@ -208,7 +214,7 @@ impl Step<'_> {
         if let Some(rights) = self.rights(bucket)? {
             SharedHistory::new(&self.draft, &rights).check_time(key.as_str(), to)??;
         }
-        trash::check_revertible(&self.draft, &record, to)??;
+        trash::check_revertible(&self.draft, &record, to, self.at)??;
         let current = self.current(bucket, key)?;
         check(precondition, current.as_ref())?;
         // After a move, this key's history can hold the version that another key returns to.

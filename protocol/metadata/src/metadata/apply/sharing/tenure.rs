@@ -20,8 +20,8 @@ use crate::metadata::path_grant::rows::SharedPath;
 use crate::metadata::path_grant::{self, PathGrant};
 use crate::metadata::policy::{Action, Operation};
 use crate::metadata::share::{self, Scope, ShareOp, ShareRefusal};
+use crate::metadata::trash;
 use crate::metadata::trash::lineage::{self, Position};
-use crate::metadata::trash::{self, TrashOp};
 use crate::metadata::{keys, query};
 
 /// The names shared before level 5 whose history one command examines.
@@ -126,9 +126,11 @@ impl Step<'_> {
     ) -> Result<Option<(WallTime, Position)>, Stop> {
         let ObjectName { bucket, key } = name;
         let before = self.draft.base();
-        if let Op::Trash(TrashOp::Revert { to, .. }) = op {
-            let removal = lineage::first_change_after(before, &self.bucket(bucket)?, key, *to)?;
-            return Ok(removal.map(|removal| (*to, removal)));
+        if let Op::Trash(op) = op
+            && let Some((_, to)) = op.destination(before)?
+        {
+            let removal = to.next_change(before, &self.bucket(bucket)?, key)?;
+            return Ok(removal.map(|(removal, _)| (to.time, removal)));
         }
         // Removing a delete marker restores a version without writing one.
         let is_restore = matches!(op, Op::Restore { .. } | Op::Trash(_))

@@ -4,11 +4,13 @@ use protocol_base::WallTime;
 
 use super::{Step, Stop};
 use crate::metadata::clock::{
-    CHECKPOINT_INTERVAL_MS, Checkpoint, ClockReading, ClusterClock, PLAUSIBLE_FROM, VersionTimes,
-    checkpoint_key, clock_key, times_key,
+    CHECKPOINT_INTERVAL_MS, Checkpoint, ClockReading, ClusterClock, JUMP_MS_MIN, PLAUSIBLE_FROM,
+    VersionTimes, checkpoint_key, clock_key, correction_key, times_key,
 };
 use crate::metadata::command::Op;
+use crate::metadata::feature;
 use crate::metadata::name::{BucketName, ObjectKey, ObjectName};
+use crate::metadata::query;
 use crate::metadata::s3::Retention;
 use crate::metadata::source::ApplyError;
 use crate::metadata::value::ObjectVersion;
@@ -31,6 +33,7 @@ impl Step<'_> {
                 Some(ClusterClock { now, reading, last_change: index, started: index, checkpoint });
             return self.write_checkpoint();
         };
+        let previous = clock.now;
         match reading.zip(clock.reading).and_then(|(new, old)| new.since(old)) {
             // Concurrent proposals can reach the log out of order. The later reading stays.
             Some(0) => {}
@@ -47,10 +50,31 @@ impl Step<'_> {
         }
         self.clock = Some(clock);
         let (index, time) = clock.checkpoint;
-        if clock.last_change > index && clock.now >= time.after_millis(CHECKPOINT_INTERVAL_MS) {
+        if self.note_jump(clock, previous)?
+            || (clock.last_change > index && clock.now >= time.after_millis(CHECKPOINT_INTERVAL_MS))
+        {
             return self.write_checkpoint();
         }
         self.set(clock_key(), &clock)
+    }
+
+    /// Returns whether the wall clock has jumped since the last checkpoint, and records a jump to before the
+    /// preceding command, whose cluster time is `previous`.
+    fn note_jump(&mut self, clock: ClusterClock, previous: WallTime) -> Result<bool, ApplyError> {
+        let last = self.get::<Checkpoint>(&checkpoint_key(clock.checkpoint.0))?;
+        let Some(Checkpoint { wall, cluster }) = last else { return Ok(false) };
+        let since =
+            |earlier: WallTime| clock.now.as_unix_millis().saturating_sub(earlier.as_unix_millis());
+        let expected = wall.after_millis(since(cluster)).as_unix_millis();
+        let at = self.at.as_unix_millis();
+        if at.abs_diff(expected) <= JUMP_MS_MIN || query::level(&self.draft)? < feature::REWIND {
+            return Ok(false);
+        }
+        if at.saturating_add(JUMP_MS_MIN) < expected.saturating_sub(since(previous)) {
+            let corrected = WallTime::from_unix_millis(at.saturating_sub(since(previous)));
+            self.set(correction_key(self.index - 1), &corrected)?;
+        }
+        Ok(true)
     }
 
     /// Records both clocks at this command.

@@ -4,7 +4,6 @@
 use protocol_metadata::metadata::path_grant::{PathGrant, PathGrantOp, Recipient};
 use protocol_metadata::metadata::s3::S3Op;
 use protocol_metadata::metadata::share::ShareOp;
-use protocol_metadata::metadata::trash::TrashOp;
 use protocol_metadata::metadata::{Access, ObjectName, Op, UserName};
 
 use super::Change;
@@ -110,9 +109,9 @@ fn may_return(change: &Change<'_>, old: &PathGrant, target: &PathGrant) -> bool 
 
 /// Returns the known states since the time that the command restores, and the restored name.
 fn restored_period<'a>(change: &Change<'a>) -> Option<(Vec<&'a View>, &'a ObjectName)> {
-    let Op::Trash(TrashOp::Revert { name, to, .. }) = &change.command.op else { return None };
     let timeline = &change.times.timeline;
-    let times = [*to].into_iter().chain(timeline.times().filter(|at| at > to));
+    let (name, to, _) = timeline.restored_by(&change.command.op)?;
+    let times = [to].into_iter().chain(timeline.times().filter(|at| *at > to));
     Some((times.map(|at| timeline.at(at).map(|view| &**view)).collect::<Option<_>>()?, name))
 }
 

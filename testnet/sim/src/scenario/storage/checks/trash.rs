@@ -26,8 +26,7 @@ pub(super) fn restores(change: &Change<'_>) -> Result<(), String> {
         }
         let mut contents = before.versions(name).iter().filter_map(|it| it.object.content.as_ref());
         (name, contents.next().map(|content| content.root))
-    } else if let Op::Trash(TrashOp::Revert { name, to, .. }) = &command.op
-        && let Some(then) = times.timeline.at(*to)
+    } else if let Some((name, _, Some(then))) = times.timeline.restored_by(&command.op)
         && !then.is_placeholder(name, before)
     {
         (name, then.root(name))
@@ -86,9 +85,8 @@ pub(in crate::scenario::storage) fn event(change: &Change<'_>) -> Option<&'stati
     {
         return Some(thinned);
     }
-    if let Op::Trash(TrashOp::Revert { name, to, .. }) = &change.command.op {
-        let then = change.times.timeline.at(*to)?;
-        return Some(if then.root(name).is_some() { restored } else { deleted });
+    if let Some((name, _, then)) = change.times.timeline.restored_by(&change.command.op) {
+        return Some(if then?.root(name).is_some() { restored } else { deleted });
     }
     let has_period = change.removed().any(|(it, _)| change.before.own_period(&it.bucket).is_some());
     (change.is_purge() && has_period).then_some(purged)

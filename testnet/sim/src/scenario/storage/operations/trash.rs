@@ -6,7 +6,7 @@ use node_services::meta::Freshness;
 use protocol_base::limits::LIST_ROWS_MAX;
 use protocol_base::{Fault, WallTime};
 use protocol_metadata::metadata::s3::Versioning;
-use protocol_metadata::metadata::trash::{self, Deleted, RevertAction, Scope, TrashOp};
+use protocol_metadata::metadata::trash::{self, Deleted, Point, RevertAction, Scope, TrashOp};
 use protocol_metadata::metadata::{
     Access, Actor, BucketName, BucketSetting, ObjectName, Op, Precondition, Refusal, SettingOp,
     Source, Tag, query,
@@ -92,10 +92,11 @@ pub(super) async fn restore_to_time(mut client: Client) -> Result<(), Fault> {
         let Some(record) = query::bucket(state, &planned)? else {
             return Ok(Err(Refusal::NoBucket { bucket: planned.clone() }));
         };
-        if let Err(refusal) = trash::check_revertible(state, &record, to)? {
+        let point = Point::resolve(state, to, None)?;
+        if let Err(refusal) = trash::check_revertible(state, &record, point, to)? {
             return Ok(Err(Refusal::from(refusal)));
         }
-        Ok(Ok(trash::plan(state, &record, &everything(), to)?.rows))
+        Ok(Ok(trash::plan(state, &record, &everything(), point)?.rows))
     };
     let mut steps = client.node.meta().read(Freshness::Latest, read).await??;
     // A later command can have got the same timestamp, or an earlier one.
@@ -118,8 +119,8 @@ pub(super) async fn restore_to_time(mut client: Client) -> Result<(), Fault> {
     for (key, step) in steps {
         let precondition =
             step.current.map_or(Precondition::absent(), |it| Precondition::is(Tag::Version(it)));
-        let op =
-            TrashOp::Revert { name: ObjectName { bucket: bucket.clone(), key }, to, precondition };
+        let name = ObjectName { bucket: bucket.clone(), key };
+        let op = TrashOp::Rewind { name, to, index: None, precondition };
         client.send(&bucket, Access::Write, Op::Trash(op)).await?;
     }
     Ok(())
