@@ -186,6 +186,9 @@ pub(crate) struct BucketSettings {
     /// With --private=false, let unrestricted users read the bucket without a grant [default for a new bucket: true]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub(crate) private: Option<bool>,
+    /// Make it its owner's home (My files), as after a restore or migration. Needs an administrator
+    #[arg(long)]
+    pub(crate) home: bool,
 }
 
 #[derive(Debug, Subcommand)]

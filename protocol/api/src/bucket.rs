@@ -62,6 +62,10 @@ pub struct BucketUpdate {
     /// `true` hides the bucket from unrestricted users, for good.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub private: Option<bool>,
+    /// `true` makes it its owner's home. Its contents are then indexed and its history is thinned,
+    /// unless the request says otherwise. Needs an administrator.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub home: bool,
 }
 
 /// A bucket.

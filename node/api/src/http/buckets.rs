@@ -241,6 +241,13 @@ async fn set_public(
 /// Returns the commands that apply `set`. The class comes first, because a change of the cluster can
 /// still make it fail after the check.
 fn setting_ops(name: &BucketName, mut set: api::BucketUpdate) -> Result<Vec<Op>, Failure> {
+    if std::mem::take(&mut set.home) {
+        set.index_contents.get_or_insert(true);
+        set.thin_history.get_or_insert(true);
+        // The bucket must have its new owner first.
+        let home = SettingOp::Bucket { name: name.clone(), setting: BucketSetting::Home };
+        return Ok([setting_ops(name, set)?, vec![Op::Setting(home)]].concat());
+    }
     let mut ops = Vec::new();
     if let Some(class) = set.class.take() {
         ops.push(Op::Class(ClassOp::Set { bucket: name.clone(), class: named(class.parse())? }));

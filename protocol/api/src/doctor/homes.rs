@@ -15,7 +15,7 @@ pub(super) fn check(check: &mut Check, _: &Status, facts: &Facts) {
             ("every unrestricted user can read it".to_owned(), format!("Run `{hide}`."))
         } else {
             let remedy = format!(
-                "If its files are meant for {user}, run `{hide} --owner={user}`. Otherwise run \
+                "If its files are meant for {user}, run `{hide} --owner={user} --home`. Otherwise run \
                  `{hide}`, and ask {owner} to move them and to remove the bucket."
             );
             (format!("it belongs to {owner}, who can read what is put there"), remedy)

@@ -233,7 +233,7 @@ impl BucketSetting {
             Self::IndexContents(_) => (FILES, Verbatim),
             Self::ThinHistory(_) => (feature::THINNING, Verbatim),
             Self::Private => (feature::PRIVATE_BUCKETS, Verbatim),
-            Self::Open => (feature::PRIVATE_DEFAULTS, Verbatim),
+            Self::Open | Self::Home => (feature::PRIVATE_DEFAULTS, Verbatim),
         }
     }
 }

@@ -3,8 +3,8 @@
 //! A home is *private*: being unrestricted gives no access to it. If it gets another owner, it stays
 //! private but is nobody's home. From level 7 any bucket can be made private, and a new bucket
 //! cannot take the name of a home that is yet to be created. From level 8 every new bucket is
-//! private until its owner opens it. Every query fails only if the state
-//! cannot be read.
+//! private until its owner opens it, and an administrator can make a bucket its owner's home. Every query
+//! fails only if the state cannot be read.
 
 use std::collections::BTreeMap;
 

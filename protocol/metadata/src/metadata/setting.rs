@@ -89,6 +89,8 @@ pub enum BucketSetting {
     Private,
     /// Lets unrestricted users read the bucket, unless it is a home. Needs feature level 8.
     Open,
+    /// Makes the bucket its owner's home, in place of any other. Needs feature level 8.
+    Home,
 }
 
 impl BucketSetting {
@@ -100,7 +102,7 @@ impl BucketSetting {
             Self::Policy(None) => Action::DeleteBucketPolicy,
             Self::PublicAccessBlock(_) => Action::PutBucketPublicAccessBlock,
             Self::Ownership(_) => Action::PutBucketOwnershipControls,
-            Self::Acl(_) | Self::Private | Self::Open => Action::PutBucketAcl,
+            Self::Acl(_) | Self::Private | Self::Open | Self::Home => Action::PutBucketAcl,
             Self::Website(Some(_)) => Action::PutBucketWebsite,
             Self::Website(None) => Action::DeleteBucketWebsite,
             Self::Encryption(_) => Action::PutEncryptionConfiguration,
@@ -128,6 +130,7 @@ impl BucketSetting {
             Self::IndexContents(is_on) => return format!("index contents {is_on}"),
             Self::ThinHistory(is_on) => return format!("thin history {is_on}"),
             Self::Private => return "make it private".to_owned(),
+            Self::Home => return "make it the home of its owner".to_owned(),
             Self::Open => return "open it to unrestricted users".to_owned(),
         };
         format!("{} {what}", if is_set { "set" } else { "remove" })

@@ -31,7 +31,7 @@ pub(crate) async fn run(
         BucketCommand::Set { name, settings } => {
             if body_of(settings) == BucketUpdate::default() {
                 let detail = format!(
-                    "nothing to change in bucket {name}; pass --class, --owner, --keep-versions, --keep-deleted, --thin-history, --quota, --quota-objects, --index-contents or --private"
+                    "nothing to change in bucket {name}; pass --class, --owner, --keep-versions, --keep-deleted, --thin-history, --quota, --quota-objects, --index-contents, --private or --home"
                 );
                 return Err(Fault::new(Kind::Invalid, detail).into());
             }
@@ -45,6 +45,9 @@ pub(crate) async fn run(
                 output::warning(&format!(
                     "its grants, shares, links and published files stay; to see what is public, run `{command}`"
                 ));
+            }
+            if settings.home {
+                output::warning("if its owner had another home, that stays as an ordinary bucket");
             }
             Ok(given::report_stopped(endpoints, &given).await?)
         }
@@ -106,6 +109,7 @@ fn body_of(settings: &BucketSettings) -> BucketUpdate {
         index_contents: settings.index_contents,
         thin_history: settings.thin_history,
         private: settings.private,
+        home: settings.home,
     }
 }
 
@@ -126,6 +130,9 @@ fn show(bucket: &Bucket, changed: &BucketSettings, json: bool) -> Result<(), Fai
     }
     if changed.index_contents.is_some() {
         fields.push(("index-contents", bucket.index_contents.to_string()));
+    }
+    if changed.home {
+        fields.push(("home", bucket.home.to_string()));
     }
     if changed.private.is_some() {
         fields.push(("private", bucket.private.to_string()));

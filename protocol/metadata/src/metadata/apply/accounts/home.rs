@@ -7,7 +7,9 @@ use crate::metadata::command::Op;
 use crate::metadata::feature;
 use crate::metadata::name::{BucketName, UserName};
 use crate::metadata::refusal::{Bounded, Refusal};
+use crate::metadata::s3::{self, Versioning};
 use crate::metadata::setting::SettingRefusal;
+use crate::metadata::trash::TrashRefusal;
 use crate::metadata::value::{Bucket, Role, User};
 use crate::metadata::{home, keys, query};
 
@@ -108,6 +110,21 @@ impl Step<'_> {
         self.set_thin_history(name, self.level()? >= feature::THINNING)?;
         self.make_private(name)?;
         Ok(self.set(home::home_key(user), name)?)
+    }
+
+    /// Makes a bucket its owner's home. An earlier home stays as a private bucket.
+    pub(crate) fn adopt_home(&mut self, name: &BucketName) -> Result<(), Stop> {
+        self.require_level(feature::PRIVATE_DEFAULTS)?;
+        self.require_admin()?;
+        let bucket = self.bucket(name)?;
+        if s3::query::config(&self.draft, name)?.versioning == Versioning::Unversioned {
+            return Err(TrashRefusal::Unversioned(bucket.name).into());
+        }
+        if self.draft_has(&home::opened_key(name))? {
+            self.delete(home::opened_key(name));
+        }
+        self.make_private(name)?;
+        Ok(self.set(home::home_key(&bucket.owner), name)?)
     }
 
     pub(crate) fn make_private(&mut self, name: &BucketName) -> Result<(), Stop> {

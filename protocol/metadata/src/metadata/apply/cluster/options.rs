@@ -148,6 +148,9 @@ impl Step<'_> {
             self.authorize_owner(name, setting.action())?;
             return self.make_private(name);
         }
+        if *setting == BucketSetting::Home {
+            return self.adopt_home(name);
+        }
         if *setting == BucketSetting::Open {
             self.require_level(feature::PRIVATE_DEFAULTS)?;
             let bucket = self.authorize_owner(name, setting.action())?;
@@ -193,6 +196,7 @@ impl Step<'_> {
             | BucketSetting::ThinHistory(_)
             | BucketSetting::Private
             | BucketSetting::Open
+            | BucketSetting::Home
             | BucketSetting::IndexContents(_) => {}
         }
         self.set_access_settings(name, &settings)

@@ -5,13 +5,16 @@ use protocol_metadata::metadata::{BucketSetting, Op, SettingOp};
 
 use super::Change;
 
-/// A home belongs to its user, and is never a bucket that existed before.
+/// A home belongs to its user, and is a bucket that existed before only if an administrator asks.
 pub(super) fn owners(change: &Change<'_>) -> Result<(), String> {
     let Change { before, after, .. } = change;
     for (user, name) in &after.homes {
         let is_owned = after.buckets.get(name).is_some_and(|it| it.record.owner == *user);
         let is_adopted = before.homes.get(user) != Some(name) && before.buckets.contains_key(name);
-        if !is_owned || is_adopted || !after.private_buckets.contains(name) {
+        let setting = SettingOp::Bucket { name: name.clone(), setting: BucketSetting::Home };
+        let is_asked = change.command.op == Op::Setting(setting)
+            && change.command.actor.user().is_none_or(|it| before.is_admin(it));
+        if !is_owned || (is_adopted && !is_asked) || !after.private_buckets.contains(name) {
             return Err(format!("bucket {name} cannot be the home of {user}"));
         }
     }

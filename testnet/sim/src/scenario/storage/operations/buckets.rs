@@ -55,6 +55,10 @@ pub(super) async fn claim_home(mut client: Client) -> Result<(), Fault> {
 pub(super) async fn set_privacy(mut client: Client) -> Result<(), Fault> {
     let name = client.bucket()?;
     let setting = if client.one_in(4) { BucketSetting::Private } else { BucketSetting::Open };
+    if client.one_in(8) {
+        let op = Op::Setting(SettingOp::Bucket { name, setting: BucketSetting::Home });
+        return client.commit(Actor::User(UserName::admin()), op, None).await.map(drop);
+    }
     let op = SettingOp::Bucket { name: name.clone(), setting };
     client.send(&name, Access::Manage, Op::Setting(op)).await
 }
