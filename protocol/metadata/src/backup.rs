@@ -189,6 +189,12 @@ impl BackupDecoder {
         }
     }
 
+    /// Returns the header once it has arrived.
+    #[must_use]
+    pub const fn header(&self) -> Option<&BackupHeader> {
+        self.header.as_ref()
+    }
+
     /// Returns the header if the backup is complete.
     ///
     /// # Errors

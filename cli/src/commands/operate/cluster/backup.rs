@@ -12,10 +12,10 @@ use cli_client::error::EndpointError;
 use cli_client::request::ApiRequest;
 use cli_client::response::root_cause;
 use cli_transfer::download::partial::{already_exists, existing};
-use protocol_base::sealing::{BackupEncryptor, SALT_BYTES, Secret};
+use protocol_base::sealing::{BACKUP_MAGIC, BackupDecryptor, BackupEncryptor, SALT_BYTES, Secret};
 use protocol_base::{Fault, Kind};
 use protocol_metadata::backup::{
-    BackupDecoder, BackupHeader, COMPRESSED_MEDIA_TYPE, DECODE_CHUNK_BYTES,
+    BackupDecoder, BackupError, BackupHeader, COMPRESSED_MEDIA_TYPE, DECODE_CHUNK_BYTES,
 };
 use protocol_metadata::metadata::FeatureLevel;
 use serde_json::json;
@@ -25,6 +25,8 @@ use tokio::time::timeout;
 use super::settings;
 
 const OPERATION: &str = "back up the metadata";
+/// The start of a backup that has its header, also if it is encrypted.
+const START_BYTES: u64 = 100_000;
 
 /// Writes the backup to `path`, which appears only once it is complete, verified and synced.
 pub(crate) async fn run(
@@ -42,14 +44,15 @@ pub(crate) async fn run(
         );
         return Err(Fault::new(Kind::Invalid, detail).into());
     }
-    match existing(path)? {
+    let replaced = match existing(path)? {
         Some(found) if !found.is_file() => {
             let detail = format!("cannot write {}: it is not a regular file", path.display());
             return Err(Fault::new(Kind::Invalid, detail).into());
         }
         Some(_) if !force => return Err(already_exists(path).into()),
-        Some(_) | None => {}
-    }
+        Some(_) => header_of(path, secret.clone())?,
+        None => None,
+    };
     let failed = |error: io::Error| io_fault("cannot write", path, &error);
     let directory = path.parent().filter(|parent| *parent != Path::new("")).unwrap_or(".".as_ref());
     // Created with mode 0600, which suits the secrets in it.
@@ -59,6 +62,10 @@ pub(crate) async fn run(
     };
     let header =
         endpoints.with_failover_within(Routing::InOrder, UNAVAILABLE_TIMEOUT, fetch).await?;
+    if let Some(old) = replaced.filter(|old| old.cluster != header.cluster) {
+        let reason = format!("it is the backup of another cluster, {} ({})", old.name, old.cluster);
+        return Err(not_replaced(path, &reason).into());
+    }
     partial.as_file().sync_all().map_err(failed)?;
     let saved = if force { partial.persist(path) } else { partial.persist_noclobber(path) };
     let bytes = saved.map_err(|error| failed(error.error))?.metadata().map_err(failed)?.len();
@@ -84,6 +91,38 @@ pub(crate) async fn run(
         output::bytes_text(bytes),
         if secret.is_some() { ", encrypted" } else { "" }
     )))
+}
+
+fn not_replaced(path: &Path, reason: &str) -> Fault {
+    let detail = format!(
+        "cannot replace {}: {reason}; if this machine was reinstalled, `shoald recover --from` needs \
+         that file, so keep it and choose another name",
+        path.display()
+    );
+    Fault::new(Kind::Conflict, detail)
+}
+
+/// Returns the header of a file that is about to be replaced, or `None` if it is no usable backup.
+/// Fails if it is one whose cluster this command cannot tell.
+fn header_of(path: &Path, secret: Option<Secret>) -> Result<Option<BackupHeader>, Fault> {
+    let mut start = Vec::new();
+    File::open(path)
+        .and_then(|file| file.take(START_BYTES).read_to_end(&mut start))
+        .map_err(|error| io_fault("cannot read", path, &error))?;
+    if start.starts_with(BACKUP_MAGIC) {
+        let mut decryptor = BackupDecryptor::new(secret, None);
+        let opened = decryptor.push(&start).and_then(|chunk| match chunk.is_empty() {
+            true => decryptor.finish(),
+            false => Ok(chunk),
+        });
+        let reason = "it is an encrypted backup that --encryption-key-file does not open";
+        start = opened.map_err(|_| not_replaced(path, reason))?;
+    }
+    let mut decoder = BackupDecoder::default();
+    if let Err(error @ BackupError::Unsupported(_)) = decoder.push(&start) {
+        return Err(not_replaced(path, &error.to_string()));
+    }
+    Ok(decoder.header().cloned())
 }
 
 fn read_secret(key_file: &Path, backup: &Path) -> Result<Secret, Fault> {
