@@ -7,6 +7,7 @@
 
 mod access;
 mod accounts;
+mod activity;
 pub mod alerts;
 mod attendance;
 mod block_lookup;
@@ -74,6 +75,7 @@ pub use accounts::{
     Group, Groups, Invitation, InvitationLink, Login, NewGroup, NewInvitation, SecretText,
     SetPassword, SignIn,
 };
+pub use activity::{ActivityList, ActivityRow, UndoPlan, UndoRequest, UndoStep};
 pub use attendance::{Attendance, MemberAttendance};
 pub use block_lookup::{BlockLookup, HeldBlocks};
 pub use bucket::{
@@ -121,7 +123,7 @@ pub use lock::{Lock, LockAnswer, LockOp, LockRequest, LockState, Locks};
 pub use moves::{MOVES_MAX, MoveBatch, MoveResult, MoveResults, ObjectMove, Whereabouts};
 pub use object::{
     ContentInfo, Deleted, Listing, Object, ObjectOp, ObjectRequest, ObjectSchema, ObjectStatus,
-    RetentionInfo, SetContent, Source, UploadBegun, Versions,
+    RetentionInfo, SetContent, Source, UnreadableList, UploadBegun, Versions,
 };
 pub use peer_details::{NewerNames, PeerDetails, PeerReport};
 pub use permissions::{

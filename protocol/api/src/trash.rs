@@ -55,7 +55,7 @@ pub struct RestorePlan {
 }
 
 /// What returns one object to an earlier time.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RestoreStep {
     /// Object key.
     pub key: String,

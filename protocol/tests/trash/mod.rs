@@ -1,5 +1,6 @@
 //! Tests of the trash and of restores to an earlier time, in the metadata state machine.
 
+mod activity;
 mod deleted;
 mod golden;
 mod history;
@@ -22,10 +23,14 @@ fn cluster() -> Cluster {
 
 /// Writes one byte whose CID is that of `text`, and returns the version.
 fn write(cluster: &mut Cluster, target: &str, text: &str) -> u64 {
+    write_as(cluster, "bob", target, text)
+}
+
+fn write_as(cluster: &mut Cluster, user: &str, target: &str, text: &str) -> u64 {
     let (ObjectName { bucket, key }, content_type) = (object(target), ContentType::default());
     let content = Content { root: root(text), size: 1, content_type, upload: cluster.upload() };
     let op = ops::put_creating(bucket, key, content);
-    cluster.run("bob", op).unwrap();
+    cluster.run(user, op).unwrap();
     cluster.index
 }
 

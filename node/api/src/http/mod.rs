@@ -4,6 +4,7 @@
 mod access;
 mod account_state;
 mod acl;
+mod activity;
 mod alerts;
 mod audit;
 mod backup;

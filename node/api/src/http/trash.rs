@@ -28,7 +28,7 @@ use super::access::{self, Stop};
 use super::disclosure::conceal_cursor;
 use super::documents::time_text;
 use super::objects::{name_of, version_of};
-use super::restore_check;
+use super::{activity, restore_check};
 use super::{limit_of, named, proposed};
 use crate::common::Api;
 use crate::common::auth::{Caller, GUARDED};
@@ -44,6 +44,8 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
         .routes(routes!(list, change))
         .routes(routes!(plan))
         .routes(routes!(restore_check::check))
+        .routes(routes!(activity::list))
+        .routes(routes!(activity::plan))
 }
 
 fn scope_of(params: &mut Params) -> Result<Scope, Failure> {

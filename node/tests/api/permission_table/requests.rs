@@ -300,7 +300,7 @@ fn native(row: &Row) -> Template {
         "thumbnails" => Some(send("GET /api/v1/thumbnails/{bucket}/{photo}").shows("WEBP")),
         "content" | "blocks" | "block-lookup" | "uploads" | "ipfs" => request.content(),
         "dav" => Some(super::dav::request(row)),
-        "trash" | "restore-plan" | "restore-check" => request.trash(),
+        "trash" | "restore-plan" | "restore-check" | "activity" | "undo-plan" => request.trash(),
         "friends" | "friend-invites" | "follows" | "remote" => request.friends(),
         _ => request.administration(),
     };
@@ -425,6 +425,13 @@ impl Native<'_> {
             ("GET trash/{bucket}", _) => return Some(self.query("prefix={deleted}").shows(key)),
             ("GET restore-plan/{bucket}", _) => {
                 return Some(self.query("prefix={deleted}&at={deleted.modified}").shows(key));
+            }
+            ("GET activity/{bucket}", _) => {
+                return Some(self.query("prefix={deleted.folder}").shows(key));
+            }
+            ("POST undo-plan/{bucket}", _) => {
+                let body = json!({ "prefix": "{deleted.folder}", "held": [key] });
+                return Some(send(self.row.operation).json(&body).shows(key));
             }
             ("POST restore-check/{bucket}", _) => {
                 let change = json!({ "op": "restore", "key": key, "version": "{deleted.version}" });

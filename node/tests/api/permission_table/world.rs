@@ -241,7 +241,9 @@ impl World {
             }
             "deleted" => {
                 let bucket = self.fixture("bucket", user).await[""].clone();
+                let (folder, key) = (format!("{key}/"), format!("{key}/file"));
                 let mut fields = self.object(fixture, user, &bucket, key.clone()).await;
+                fields.insert("folder", folder);
                 // The deletion needs a later timestamp than the write.
                 tokio::time::sleep(Duration::from_millis(2)).await;
                 let deleted = succeed(self.api(user, &format!("DELETE objects/{bucket}/{key}")));

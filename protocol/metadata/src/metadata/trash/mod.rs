@@ -2,6 +2,7 @@
 //!
 //! Every function here fails only if the state cannot be read. None checks permissions.
 
+pub mod activity;
 mod deleted;
 mod history;
 pub mod late_edit;

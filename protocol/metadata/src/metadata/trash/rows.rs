@@ -69,7 +69,7 @@ impl FolderArrival {
     }
 }
 
-/// When a row of [`change`], [`forward`], [`mover`], [`stable`] or [`arrival`] was written.
+/// When a row of [`change`], [`forward`], [`mover`], [`author`], [`stable`] or [`arrival`] was written.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::metadata) struct Recorded {
     pub(in crate::metadata) bucket: BucketName,
@@ -147,6 +147,12 @@ pub(in crate::metadata) fn stable(bucket: &BucketName, root: Cid) -> Key {
 /// The user whose command at this log index moved an object. From feature level 6.
 pub(in crate::metadata) fn mover(index: u64) -> Vec<u8> {
     section(7).number(index).end()
+}
+
+/// The user whose command at this log index changed an object, if no version with that number says so.
+/// From feature level 8.
+pub(in crate::metadata) fn author(index: u64) -> Vec<u8> {
+    section(11).number(index).end()
 }
 
 /// The log index at which a whole bucket last gained readers. From feature level 6.

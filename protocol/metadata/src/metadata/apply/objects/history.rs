@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use crate::metadata::apply::step::{Step, Stop};
 use crate::metadata::feature;
-use crate::metadata::name::{BucketName, ObjectKey, ObjectName};
+use crate::metadata::name::{BucketName, ObjectKey, ObjectName, UserName};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::s3::{self, Versioning};
 use crate::metadata::source::Source;
@@ -52,6 +52,12 @@ impl Step<'_> {
         if is_creation || old == new || !self.keeps_history(&bucket.name)? {
             return Ok(());
         }
+        // An earlier version returns, or a version is amended and keeps its owner.
+        if let Some((after, user)) = after.zip(self.user().cloned())
+            && (after.version != self.index || after.owner != user)
+        {
+            self.record_author(&bucket.name, self.index, &user)?;
+        }
         let replaced = before.and_then(|ObjectVersion { version, modified, content, .. }| {
             Some(Replaced { version: *version, modified: *modified, root: content.as_ref()?.root })
         });
@@ -74,6 +80,9 @@ impl Step<'_> {
             self.add_record(&from.bucket, rows::mover(self.index), &user)?;
         }
         self.record_arrivals(from, to)?;
+        if let Some(current) = history.first() {
+            self.record_author(&from.bucket, current.version, &current.owner)?;
+        }
         for (rank, old) in history.iter().enumerate().filter(|(_, it)| !it.is_delete_marker()) {
             let version = if rank == 0 { self.index } else { old.version };
             let forward = Forward { name: to.clone(), version, labels: None };
@@ -92,11 +101,25 @@ impl Step<'_> {
         if !self.keeps_history(bucket)? {
             return Ok(());
         }
+        self.record_author(bucket, old.version, &old.owner)?;
         let labels =
             Labels::of(old, &s3::query::attributes(&self.draft, bucket, key, old.version)?);
         let name = ObjectName { bucket: bucket.clone(), key: key.clone() };
         let forward = Forward { name, version: self.index, labels };
         self.add_record(bucket, rows::forward(old.version, self.index), &forward)
+    }
+
+    /// Records who made the change at `index`, unless a record says so already.
+    fn record_author(
+        &mut self,
+        bucket: &BucketName,
+        index: u64,
+        user: &UserName,
+    ) -> Result<(), Stop> {
+        if self.level()? < feature::REWIND || self.draft_has(&rows::author(index))? {
+            return Ok(());
+        }
+        self.add_record(bucket, rows::author(index), user)
     }
 
     pub(crate) fn add_record(

@@ -67,6 +67,7 @@ operations! {
     2 trash::undelete,
     1 trash::discard,
     3 trash::restore_to_time,
+    2 trash::undo_activity,
     1 buckets::create_bucket,
     1 buckets::remove_bucket,
     1 buckets::claim_home,

@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
+use node_runtime::env::Env as _;
 use node_services::meta::Freshness;
 use protocol_base::limits::LIST_ROWS_MAX;
 use protocol_base::{Fault, WallTime};
 use protocol_metadata::metadata::s3::Versioning;
+use protocol_metadata::metadata::trash::activity::{self, Activity, Changes, Verdict};
 use protocol_metadata::metadata::trash::{self, Deleted, Point, RevertAction, Scope, TrashOp};
 use protocol_metadata::metadata::{
     Access, Actor, BucketName, BucketSetting, ObjectName, Op, Precondition, Refusal, SettingOp,
@@ -121,6 +123,32 @@ pub(super) async fn restore_to_time(mut client: Client) -> Result<(), Fault> {
             step.current.map_or(Precondition::absent(), |it| Precondition::is(Tag::Version(it)));
         let name = ObjectName { bucket: bucket.clone(), key };
         let op = TrashOp::Rewind { name, to, index: None, precondition };
+        client.send(&bucket, Access::Write, Op::Trash(op)).await?;
+    }
+    Ok(())
+}
+
+/// Undoes one row of a bucket's activity.
+pub(super) async fn undo_activity(mut client: Client) -> Result<(), Fault> {
+    let bucket = target(&mut client)?;
+    let (listed, now) = (bucket.clone(), client.node.env().wall());
+    let read = move |state: &dyn Source| {
+        let record = query::bucket(state, &listed)?;
+        let page =
+            record.map(|it| activity::changes(state, &it, &everything(), now)).transpose()?;
+        Ok(Changes::from_iter(
+            page.into_iter().flat_map(|it| it.rows).map(|it| (it.0.into(), it.1)),
+        ))
+    };
+    let changes = client.node.meta().read(Freshness::Latest, read).await?;
+    let activity = Activity::new(&changes);
+    let row = client.pick(activity.rows().iter().map(|row| row.first().index))?;
+    for (key, verdict) in activity.undo_row(row).unwrap_or_default().verdicts {
+        let Verdict::Revert { change, .. } = verdict else { continue };
+        let Point { time: to, index } = Point::before(change.at, change.index);
+        let name = ObjectName { bucket: bucket.clone(), key: key.parse().expect("it was listed") };
+        let op =
+            TrashOp::Rewind { name, to, index: Some(index), precondition: Precondition::default() };
         client.send(&bucket, Access::Write, Op::Trash(op)).await?;
     }
     Ok(())
