@@ -5,11 +5,22 @@ use std::str::FromStr;
 
 use chrono::{DateTime, Local, NaiveDate, NaiveDateTime, SecondsFormat, TimeDelta, TimeZone, Utc};
 
-/// The value of `--at`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Moment(DateTime<Utc>);
+/// The value of `--at`. What "10m ago" and "today" mean depends on the cluster's clock.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Moment(String);
 
 impl Moment {
+    /// Returns the time in a cluster whose clock is `offset` ahead of this computer's.
+    pub fn resolve(&self, offset: TimeDelta) -> Result<Time, String> {
+        parse(&self.0, &(Local::now() + offset)).map(Time)
+    }
+}
+
+/// A resolved [`Moment`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Time(DateTime<Utc>);
+
+impl Time {
     /// Returns it in RFC 3339, in UTC.
     pub fn utc(self) -> String {
         self.0.to_rfc3339_opts(SecondsFormat::Millis, true)
@@ -20,12 +31,12 @@ impl FromStr for Moment {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        parse(text, &Local::now()).map(Self)
+        parse(text, &Local::now()).map(|_| Self(text.to_owned()))
     }
 }
 
 /// Shows it in the local time zone.
-impl fmt::Display for Moment {
+impl fmt::Display for Time {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.0.with_timezone(&Local).format("%a %Y-%m-%d %H:%M:%S %:z"))
     }
@@ -74,11 +85,11 @@ fn local_time(text: &str, today: NaiveDate) -> Option<NaiveDateTime> {
 mod tests {
     use chrono::DateTime;
 
-    use super::{Moment, parse};
+    use super::{Time, parse};
 
     fn utc(text: &str) -> Result<String, String> {
         let now = DateTime::parse_from_rfc3339("2026-05-17T01:00:00+02:00").unwrap();
-        parse(text, &now).map(|time| Moment(time).utc())
+        parse(text, &now).map(|time| Time(time).utc())
     }
 
     #[test]

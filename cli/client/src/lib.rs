@@ -6,6 +6,7 @@
 
 pub mod catalog;
 pub mod changes;
+pub mod clock;
 pub mod discovery;
 pub mod endpoint;
 pub mod error;
@@ -27,3 +28,4 @@ pub mod status;
 mod tls;
 pub mod token;
 pub mod trust;
+pub mod undo;

@@ -5,7 +5,7 @@ use cli_base::output;
 use cli_base::target::{BucketPrefix, segment, split_cluster};
 use protocol_api::{
     AuditLog, BrowserSessions, Buckets, FileGrantList, Listing, RestorePlan, ShareList, Tokens,
-    TrashList, Users, Versions,
+    TrashList, UnreadableList, Users, Versions,
 };
 use protocol_base::{Fault, Kind};
 use serde::de::DeserializeOwned;
@@ -74,6 +74,7 @@ impl_page! {
     FileGrantList => grants;
     Listing => objects, prefixes;
     RestorePlan => steps;
+    UnreadableList => objects;
     ShareList => shares;
     BrowserSessions => sessions;
     Tokens => tokens;

@@ -19,6 +19,7 @@ const COMMANDS: &[(&str, &[&str], &str)] = &[
     ("shoal", &["get"], "download"),
     ("shoal", &["find"], "search"),
     ("shoal", &["history"], "versions"),
+    ("shoal", &["changes", "undo"], "activity"),
     ("shoal", &["undelete"], "restore"),
     ("shoal", &["token", "tokens"], "key"),
     ("shoal", &["invite"], "user add"),

@@ -26,6 +26,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
             "rm",
             "trash",
             "versions",
+            "activity",
             "restore",
             "tag",
             "home",

@@ -40,8 +40,8 @@ pub(crate) use admin::{
 };
 pub(crate) use car::CarCommand;
 pub(crate) use object::{
-    Append, Cat, Copy, Download, List, Move, Publish, PublishTargets, Remove, Restore, Search,
-    Stat, Tags, Update, Upload, Versions, Write,
+    Activity, Append, Cat, Copy, Download, List, Move, Publish, PublishTargets, Remove, Restore,
+    Search, Stat, Tags, Update, Upload, Versions, Write,
 };
 
 /// Store, retrieve and search files in a Shoal cluster
@@ -322,16 +322,22 @@ pub(crate) enum Command {
     /// List the versions of an object, newest first
     #[command(after_help = "Example: shoal versions Photos/oslo.jpg")]
     Versions(Versions),
+    /// Show who changed how many files in a folder, and when
+    #[command(after_help = "Example: shoal activity Reports/\n\n\
+                      A row holds the changes that one user made without a pause. `shoal restore --undo` undoes one.")]
+    Activity(Activity),
     /// Restore an older version, deleted objects, or the state of a folder at an earlier time
     #[command(
         override_usage = "shoal restore [OPTIONS] <REMOTE> <V>          an older version\n       \
                           shoal restore [OPTIONS] <REMOTE>              a deleted file or folder\n       \
                           shoal restore [OPTIONS] -r <REMOTE>           every deleted file in a folder\n       \
-                          shoal restore [OPTIONS] -r <REMOTE> --at <TIME>",
+                          shoal restore [OPTIONS] -r <REMOTE> --at <TIME>\n       \
+                          shoal restore [OPTIONS] <REMOTE> --undo <ID>  a row of `shoal activity`",
         after_help = "Examples:\n  shoal restore old.txt\n  shoal restore Photos/oslo.jpg 17\n  shoal restore -r Photos/2024/\n  \
                       shoal restore -r . --at '2h ago' --dry-run\n\n\
                       With --at, earlier content returns as new versions and newer objects go to the trash. The exit \
-                      status is 3 if a version of that time is no longer retained, and nothing is then deleted.\n\n\
+                      status is 3 if a version of that time is no longer retained, and nothing is then deleted. \
+                      --undo works in the same way, and exits with 4 if a file that stays may be damaged.\n\n\
                       A restored object is private until you publish it, unless its bucket or folder is published. \
                       To copy a backup to this computer, use `shoal download --preserve`."
     )]

@@ -413,6 +413,16 @@ pub(crate) struct Append {
 }
 
 #[derive(Debug, Args)]
+pub(crate) struct Activity {
+    /// The folder [default: your home]
+    #[arg(value_name = "REMOTE")]
+    pub(crate) folder: Option<RemotePath>,
+    /// Maximum number of rows
+    #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=1000))]
+    pub(crate) limit: u64,
+}
+
+#[derive(Debug, Args)]
 pub(crate) struct Versions {
     /// The object
     #[arg(value_name = "REMOTE")]
@@ -426,7 +436,7 @@ pub(crate) struct Versions {
 }
 
 #[derive(Debug, Args)]
-#[command(group(ArgGroup::new("chosen_version").args(["version", "version_option"]).conflicts_with_all(["recursive", "at", "dry_run", "force"])))]
+#[command(group(ArgGroup::new("chosen_version").args(["version", "version_option"]).conflicts_with_all(["recursive", "at", "undo", "dry_run", "force"])))]
 pub(crate) struct Restore {
     /// File or deleted folder; with --recursive, any folder
     #[arg(value_name = "REMOTE")]
@@ -443,10 +453,13 @@ pub(crate) struct Restore {
     /// Return to the state at this time, such as "2h ago", "2026-05-17 09:30" or 2026-05-17T07:30:00Z
     #[arg(long, value_name = "TIME")]
     pub(crate) at: Option<Moment>,
+    /// Undo a row of the folder's activity. Files that someone has changed since stay as they are
+    #[arg(long, value_name = "ID", conflicts_with = "at")]
+    pub(crate) undo: Option<u64>,
     /// Print what would change, and change nothing
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// Also restore a folder's files that were deleted before it was linked, shared or published. With --at, delete newer objects even if some earlier content is no longer retained or is lost
+    /// Also restore a folder's files that were deleted before it was linked, shared or published. With --at or --undo, delete newer objects even if some earlier content is no longer retained or is lost
     #[arg(long)]
     pub(crate) force: bool,
     /// Require this current version or CID

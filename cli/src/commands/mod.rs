@@ -21,7 +21,8 @@ use self::automate::{lock, patch, update, watch, webhook};
 use self::everyday::{backup, download, folder, login, ls, mount, search, share, sync, upload};
 use self::exchange::{car, catalog, follow, friend, publish};
 use self::files::{
-    bucket, cat, check, copy, du, home, mkdir, restore, rm, stat, tag, trash, unreadable, versions,
+    activity, bucket, cat, check, copy, du, home, mkdir, restore, rm, stat, tag, trash, unreadable,
+    versions,
 };
 use self::operate::{alert, cluster, doctor, fsck, queue, repair, top};
 use self::setup::{completions, profiles};
@@ -91,6 +92,7 @@ async fn remote(paths: &Resolver<'_>, command: &Command, json: bool) -> Result<(
         Command::Write(args) => Box::pin(patch::write(paths, args, json)).await,
         Command::Append(args) => Box::pin(patch::append(paths, args, json)).await,
         Command::Versions(args) => Box::pin(versions::run(paths, args, json)).await,
+        Command::Activity(args) => Box::pin(activity::run(paths, args, json)).await,
         Command::Restore(args) => Box::pin(restore::run(paths, args, json)).await,
         Command::Tag(args) => Box::pin(tag::tag(paths, args, json)).await,
         Command::Share(subcommand) => Box::pin(share::run(paths, subcommand, json)).await,

@@ -3,8 +3,10 @@
 import re
 import socket
 import threading
+import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
+from email.utils import formatdate
 
 
 class Relay:
@@ -21,6 +23,8 @@ class Relay:
         self.limit: int | None = None
         # The first of these sequences in each packet gets a flipped bit.
         self.corrupts = b""
+        # How far ahead the `Date` of each response is.
+        self.clock_offset_s = 0
         self.changed = threading.Condition()
         threading.Thread(target=self.accept, daemon=True).start()
 
@@ -52,6 +56,9 @@ class Relay:
                     self.changed.wait_for(lambda: not self.is_stalled())
                 if self.corrupts:
                     data = data.replace(self.corrupts, bytes([self.corrupts[0] ^ 1]) + self.corrupts[1:], 1)
+                if self.clock_offset_s:
+                    date = formatdate(time.time() + self.clock_offset_s, usegmt=True)
+                    data = re.sub(rb"(?<=\r\ndate: )[^\r]+", date.encode(), data)
                 target.sendall(data)
         with suppress(OSError):
             target.shutdown(socket.SHUT_RDWR)

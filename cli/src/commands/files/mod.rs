@@ -1,5 +1,6 @@
 //! The commands that the help lists under "Manage files".
 
+pub(crate) mod activity;
 pub(crate) mod bucket;
 pub(crate) mod cat;
 pub(crate) mod check;

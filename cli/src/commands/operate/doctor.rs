@@ -3,6 +3,7 @@
 use cli_base::failure::Failure;
 use cli_base::layout::wrap;
 use cli_base::output::{self, prose_width};
+use cli_client::clock;
 use cli_client::endpoint::Endpoints;
 use cli_client::error::EndpointError;
 use cli_client::status::{self, Snapshot};
@@ -15,6 +16,8 @@ use unicode_width::UnicodeWidthStr;
 
 /// Exit status when the checks ran and found a problem.
 const CHECK_FAILED: u8 = 8;
+/// A larger difference shows in the times of files.
+const CLOCK_OFFSET_MS_MAX: u64 = 60_000;
 
 pub(crate) async fn run(endpoints: &Endpoints, strict: bool, json: bool) -> Result<(), Failure> {
     // Learned endpoints are often out of reach, as from outside the house. That is no fault.
@@ -37,6 +40,7 @@ pub(crate) async fn run(endpoints: &Endpoints, strict: bool, json: bool) -> Resu
     let mut best = snapshots.into_iter().min_by_key(|snapshot| !snapshot.status.health.quorum);
     if let Some(snapshot) = &mut best {
         findings.extend(check_version(&snapshot.status));
+        findings.extend(check_clock(endpoints).await);
         findings.append(&mut snapshot.status.notes);
         findings.extend(snapshot.status.findings.take().unwrap_or_default());
     }
@@ -101,6 +105,25 @@ fn check_version(status: &Status) -> Vec<Finding> {
     if let Some(version) = versions().next().filter(|_| versions().all(|it| it != client)) {
         let message = format!("versions differ: {client} on this client; {version} on the peers");
         check.report(Severity::Warning, message, "Install the same version of shoal and shoald.");
+    }
+    check.findings
+}
+
+async fn check_clock(endpoints: &Endpoints) -> Vec<Finding> {
+    let mut check = Check::new("clocks");
+    // The check of the endpoints reports a peer that does not respond.
+    let offset_ms = clock::offset(endpoints).await.map_or(0, |it| it.num_seconds() * 1000);
+    if offset_ms.unsigned_abs() > CLOCK_OFFSET_MS_MAX {
+        let message = format!(
+            "this computer's clock is {} {} the cluster's",
+            output::duration_text(offset_ms.unsigned_abs()),
+            if offset_ms > 0 { "behind" } else { "ahead of" }
+        );
+        check.report(
+            Severity::Warning,
+            message,
+            "Turn on automatic time on the one that is wrong.",
+        );
     }
     check.findings
 }

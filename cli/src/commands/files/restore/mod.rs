@@ -1,8 +1,10 @@
-//! `shoal restore`: brings back an older version, deleted objects, or the state at an earlier time.
+//! `shoal restore`: brings back an older version, deleted objects, or the state at an earlier time,
+//! or undoes a row of activity.
 //!
 //! The whole plan is read before the first change, and each change requires the version that the
 //! plan saw. An object that someone else writes meanwhile is therefore reported and left alone.
 
+mod history;
 #[cfg(test)]
 mod model_bucket;
 #[cfg(test)]
@@ -10,26 +12,25 @@ mod model_test;
 mod procedure;
 mod selection;
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cli_base::failure::Failure;
-use cli_base::moment::Moment;
 use cli_base::output;
 use cli_base::target::{BucketPrefix, Name, segment};
 use cli_client::endpoint::Endpoints;
 use cli_client::moves::restore_shares;
 use cli_client::request::ApiRequest;
 use cli_transfer::report::Report;
-use protocol_api::{ObjectOp, RestoreCheck, RestoreForecast, RestorePlan, RestoreStep};
+use protocol_api::{ObjectOp, RestoreCheck, RestoreForecast};
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
 use serde::Serialize;
 
+use self::history::Planner;
 use self::procedure::{Change, Changes, RestoreMode, RestoreResult, RestoreSite};
 use crate::args::Restore;
 use crate::common::{suggest, trash};
-use crate::paths::{Resolver, Use, name_of, presence};
+use crate::paths::{Resolver, Use, name_of};
 use crate::render;
 use crate::render::totals::Totals;
 
@@ -42,6 +43,9 @@ struct Summary {
     at: Option<String>,
     undo_at: Option<String>,
     dry_run: bool,
+    /// The files that an undo leaves alone.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    changed_since: Vec<String>,
     #[serde(flatten)]
     result: RestoreResult,
 }
@@ -56,11 +60,12 @@ pub(crate) async fn run(paths: &Resolver<'_>, args: &Restore, json: bool) -> Res
     }
     let mut summary = Summary { dry_run: args.dry_run, ..Summary::default() };
     let report = Report::new(true);
-    let changes = match args.at {
-        Some(at) => {
-            Box::pin(plan_for_time(endpoints, target, args, at, &mut summary, &report)).await?
-        }
-        None => Changes::from_trash(
+    let target = &if args.undo.is_some() { target.to_folder() } else { target.clone() };
+    let planner = Planner { endpoints, target, args, report: &report };
+    let changes = match (&args.at, args.undo) {
+        (Some(at), _) => Box::pin(planner.to_time(at, &mut summary)).await?,
+        (None, Some(id)) => Box::pin(planner.undo(id, &mut summary)).await?,
+        (None, None) => Changes::from_trash(
             Box::pin(selection::from_trash(endpoints, target, args, &report)).await?,
         ),
     };
@@ -115,53 +120,6 @@ async fn restore_version(
             fault
         })?;
     render::object(object, Totals::of(&format!("Restored version {version} of")), json)
-}
-
-/// Returns the changes, and notes the times in `summary`.
-async fn plan_for_time(
-    endpoints: &Endpoints,
-    target: &BucketPrefix,
-    args: &Restore,
-    at: Moment,
-    summary: &mut Summary,
-    report: &Report,
-) -> Result<Changes, Fault> {
-    let recursive = &args.recursive;
-    trash::check_target(target, *recursive).map_err(|reason| {
-        Fault::new(Kind::Invalid, format!("cannot restore {target}: {reason}"))
-    })?;
-    let path = format!("restore-plan/{}", segment(&target.bucket));
-    let request = ApiRequest::get(path, format!("restore {target} to {at}"));
-    let pages: Vec<RestorePlan> =
-        trash::fetch(endpoints, request.parameter("at", at.utc()), target, *recursive).await?;
-    output::warning(&format!("the time is {at} ({})", at.utc()));
-    summary.at = Some(at.utc());
-    summary.undo_at = pages.last().map(|page| page.undo_at.clone());
-    let mut steps: Vec<RestoreStep> = pages.into_iter().flat_map(|page| page.steps).collect();
-    steps.retain(|step| trash::covers(target, *recursive, &step.key));
-    steps.dedup_by(|one, other| one.key == other.key);
-    if steps.is_empty()
-        && !recursive
-        && presence::is_folder(endpoints, target).await?
-        && let Some(command) = suggest::recursive()
-    {
-        output::warning(&format!("{target} is a folder; for the whole folder, run `{command}`"));
-    } else if steps.is_empty() {
-        output::warning(&format!(
-            "nothing in {target} has changed since then, or it does not exist"
-        ));
-    }
-    if *recursive && !args.force && !steps.is_empty() {
-        let deleted = trash::entries(endpoints, target, true).await?.into_iter();
-        let withheld: BTreeSet<_> = deleted
-            .filter(|it| selection::is_withheld(target, args, it))
-            .map(|it| it.key)
-            .collect();
-        for step in steps.extract_if(.., |step| withheld.contains(&step.key)) {
-            report.fail(selection::withheld_fault(target, &step.key));
-        }
-    }
-    Ok(Changes::to_time(steps, &at.utc()))
 }
 
 struct Runner<'a> {
@@ -240,20 +198,20 @@ impl Summary {
         let [restored, deleted, lost, failed] =
             [restored, deleted, not_retained, failed].map(Vec::len);
         let mode = if self.dry_run { "dry run: " } else { "" };
-        if !has_totals || failed + lost > 0 {
+        if !has_totals || failed + lost > 0 || restored + deleted == 0 {
             output::line(&format!(
                 "{mode}{restored} restored, {deleted} deleted, {lost} no longer retained, {failed} failed"
             ))?;
         }
         if let Some((at, undo_at)) = self.at.as_ref().zip(self.undo_at.as_ref()) {
             // A relative time would mean a later one in the next command.
-            if args.dry_run || failed + lost > 0 {
+            if args.at.is_some() && (args.dry_run || failed + lost > 0) {
                 output::warning(&format!("to restore to exactly this time, use --at {at}"));
             }
             if !args.dry_run && restored + deleted > 0 {
                 let target = target.to_string();
                 let mut words = vec!["restore", &target, "--at", undo_at];
-                words.extend(args.recursive.then_some("-r"));
+                words.extend((args.recursive || args.undo.is_some()).then_some("-r"));
                 output::warning(&format!("to undo this, run `{}`", suggest::command(&words)));
             }
         }

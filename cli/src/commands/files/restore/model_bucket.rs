@@ -189,7 +189,7 @@ impl ModelBucket {
             action: step.action.name().to_owned(),
             current: step.current.map(|version| version.to_string()),
         });
-        Changes::to_time(steps.collect(), &to.as_unix_millis().to_string())
+        Changes::to_time(steps.map(Into::into).collect(), &to.as_unix_millis().to_string())
     }
 
     pub(super) fn check(&self, request: &RestoreCheck) -> RestoreForecast {

@@ -6,7 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::stream::{self, StreamExt};
-use protocol_api::{RestoreCheck, RestoreForecast, RestoreStep, StepForecast, TrashRequest};
+use protocol_api::{
+    RestoreCheck, RestoreForecast, RestoreStep, StepForecast, TrashRequest, UndoStep,
+};
 use protocol_base::fault_injection::{Bug, Bugs};
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::trash::TrashRefusal;
@@ -50,11 +52,13 @@ pub(super) struct Changes {
 }
 
 impl Changes {
-    pub(super) fn to_time(steps: Vec<RestoreStep>, at: &str) -> Self {
+    /// A step without a time of its own returns to `at`.
+    pub(super) fn to_time(steps: Vec<UndoStep>, at: &str) -> Self {
         let mut changes = Self::default();
-        for RestoreStep { key, action, current } in steps {
-            let request =
-                TrashRequest::Revert { key: key.clone(), at: at.to_owned(), index: None, current };
+        for UndoStep { step, at: own, index, .. } in steps {
+            let (RestoreStep { key, action, current }, at) =
+                (step, own.unwrap_or_else(|| at.into()));
+            let request = TrashRequest::Revert { key: key.clone(), at, index, current };
             match action.as_str() {
                 "lost" => changes.not_retained.push(key),
                 "delete" => changes.deletions.push(Change { key, is_deletion: true, request }),
