@@ -1,4 +1,4 @@
-// Deleted files, and restores to an earlier time.
+// Deleted files, a folder's activity, and restores to an earlier time.
 
 import { PAGE_ROWS, apiUrl, request } from "./client.js";
 
@@ -16,7 +16,19 @@ import { PAGE_ROWS, apiUrl, request } from "./client.js";
  */
 /** @typedef {Pick<TrashEntry, "key" | "version" | "gains_readers">} DeletedVersion */
 /** @typedef {{ objects: TrashEntry[], prefixes: string[], next: string | null }} TrashPage */
-/** @typedef {{ key: string, action: "restore" | "delete" | "lost", current: string | null }} Step */
+/**
+ * @typedef {object} Step
+ * @property {string} key
+ * @property {"restore" | "delete" | "lost" | "same" | "keep" | "doubt"} action
+ * @property {string | null} current
+ * @property {string | null} at The time that the file returns to.
+ * @property {string | null} [index] The position in the log that it returns to.
+ * @property {string | null} [reason] Why it stays.
+ */
+/**
+ * @typedef {{ id: string, user: string | null, started: string, example: string }
+ *   & Record<"added" | "changed" | "renamed" | "deleted", number>} ActivityRow
+ */
 /** @typedef {{ refusal?: { detail: string } | null, obstacle?: string | null, notices?: string[] }} Forecast */
 /** @typedef {Step & Forecast} CheckedStep */
 
@@ -71,10 +83,36 @@ export async function readPlan(bucket, query, signal) {
     const page = await request("GET", apiUrl(["restore-plan", bucket], { ...query, after }), {
       signal,
     });
-    steps.push(...page.steps);
+    steps.push(...page.steps.map((step) => ({ ...step, at: query.at })));
     after = page.next;
   } while (after);
   return steps;
+}
+
+/**
+ * @param {string} bucket
+ * @param {string} prefix
+ * @param {AbortSignal} signal
+ * @returns {Promise<{ rows: ActivityRow[], has_older: boolean }>}
+ */
+export function readActivity(bucket, prefix, signal) {
+  return request("GET", apiUrl(["activity", bucket], { prefix, limit: PAGE_ROWS }), { signal });
+}
+
+/**
+ * Returns every step that undoes a row of a folder's activity.
+ * @param {string} bucket
+ * @param {{ prefix: string, id: string }} body
+ * @param {AbortSignal} signal
+ * @returns {Promise<{ steps: Step[], at: string | null }>}
+ */
+export function readUndoPlan(bucket, body, signal) {
+  return request("POST", apiUrl(["undo-plan", bucket]), { body, signal });
+}
+
+/** @param {Step} step */
+function revertRequest({ key, at, index, current }) {
+  return { op: "revert", key, at, index, current };
 }
 
 /** The most changes that one request can check. */
@@ -84,17 +122,15 @@ const CHECKED_TOGETHER = 100;
  * Asks what each step would do, without changing anything.
  * @param {string} bucket
  * @param {Step[]} steps
- * @param {string} at
  * @param {AbortSignal} signal
  */
-export async function checkPlan(bucket, steps, at, signal) {
+export async function checkPlan(bucket, steps, signal) {
   /** @type {CheckedStep[]} */
   const checked = [];
   let added = {};
   for (let start = 0; start < steps.length; start += CHECKED_TOGETHER) {
     const part = steps.slice(start, start + CHECKED_TOGETHER);
-    const changes = part.map(({ key, current }) => ({ op: "revert", key, at, current }));
-    const body = { changes, ...added };
+    const body = { changes: part.map(revertRequest), ...added };
     /** @type {{ steps: Forecast[], added_bytes: number, added_objects: number }} */
     const forecast = await request("POST", apiUrl(["restore-check", bucket]), { body, signal });
     checked.push(...part.map((step, index) => ({ ...step, ...forecast.steps[index] })));
@@ -148,8 +184,7 @@ export function purgeDeleted(bucket, { key, marker }) {
 /**
  * @param {string} bucket
  * @param {Step} step
- * @param {string} at
  */
-export function revert(bucket, { key, current }, at) {
-  return change(bucket, { op: "revert", key, at, current });
+export function revert(bucket, step) {
+  return change(bucket, revertRequest(step));
 }

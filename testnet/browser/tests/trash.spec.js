@@ -1,6 +1,7 @@
 // The trash, its period, and restoring a folder to an earlier time.
 
 import { expect, test } from "../support/fixtures.js";
+import { createMember } from "../support/members.js";
 
 const DAY_MS = 86_400_000;
 
@@ -228,6 +229,28 @@ test("a folder returns to an earlier time after a preview", async ({ ui, cluster
   for (const key of keys.slice(1)) {
     expect(await cluster.text(bucket, key)).toBe(`content of ${key}`);
   }
+});
+
+test("undoing a row of the activity keeps a colleague's later edit", async ({ ui, cluster }) => {
+  const bucket = "trash-activity";
+  const keys = ["work/a.txt", "work/b.txt", "work/<i>.txt"];
+  await putAll(cluster, bucket, keys);
+  const vandal = await createMember(cluster, "vandal");
+  await cluster.api("PUT", `grants/${bucket}/vandal`, { access: "write" });
+  for (const key of keys) await vandal.put(bucket, key, "ciphertext");
+  await cluster.put(bucket, "work/b.txt", "typed again");
+
+  await ui.signIn("folder", { bucket, prefix: "work/" });
+  await ui.act("Activity");
+  await expect(ui.row("vandal")).toContainText(/3 changed.*\.txt/s);
+  await ui.inspect("activity");
+  await ui.click("Undo 3 changed by vandal");
+  await expect(ui.dialog).toContainText("2 files to restore");
+  await expect(ui.dialog).toContainText(/1 file to leave unchanged.*b\.txt: admin has changed it/s);
+  await ui.click("Restore", ui.dialog);
+  await expect(ui.page.getByText("Undid the changes to 2 files")).toBeVisible();
+  const texts = await Promise.all(keys.map((key) => cluster.text(bucket, key)));
+  expect(texts).toEqual([`content of ${keys[0]}`, "typed again", `content of ${keys[2]}`]);
 });
 
 test("a complete restore replaces a newer folder with its file", async ({ ui, cluster, page }) => {

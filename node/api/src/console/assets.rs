@@ -182,6 +182,8 @@ pub(super) static ASSETS: &[Asset] = embed![
     "pages/shared/publish.js",
     "pages/sign-in.js",
     "pages/tools.js",
+    "pages/trash/activity.js",
+    "pages/trash/confirm.js",
     "pages/trash/deletions.js",
     "pages/trash/dialogs.js",
     "pages/trash/links.js",

@@ -35,7 +35,7 @@ export async function restoreFile(bucket, entry) {
  * @param {string} bucket
  * @param {DeletedVersion[]} files
  */
-async function withoutNewReaders(bucket, files) {
+export async function withoutNewReaders(bucket, files) {
   const exposed = files.filter(({ gains_readers }) => gains_readers);
   if (!exposed.length) return files;
   let includesAll = false;

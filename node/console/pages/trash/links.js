@@ -4,6 +4,7 @@ import { canWrite } from "../../api/session.js";
 import { nothing } from "../../lib/lit.js";
 import { withQuery } from "../../lib/routes.js";
 import { button } from "../../ui/elements.js";
+import { activityDialog } from "./activity.js";
 import { rewindDialog } from "./rewind.js";
 
 /** @import { Bucket } from "../../api/types.js" */
@@ -47,7 +48,9 @@ export function rewindButton(bucket, prefix, reload) {
 export function folderHistoryActions(bucket, prefix, reload) {
   const open = () => location.assign(trashLink(bucket.name, prefix));
   const rewind = () => rewindDialog(bucket, prefix).then(reload);
+  const activity = () => activityDialog(bucket.name, prefix, canRewind(bucket)).then(reload);
   return [
+    showsHistory(bucket) && { label: "Activity", icon: "list", run: activity },
     showsHistory(bucket) && { label: "Deleted files", icon: "trash", run: open },
     canRewind(bucket) && { label: "Restore to a time", icon: "restore", run: rewind },
   ];
