@@ -1,7 +1,9 @@
 //! The rule for one path in any sync: whose file wins. The direction is its only policy.
 
 /// The side that an action changes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
+)]
 pub enum Target {
     Local,
     Remote,

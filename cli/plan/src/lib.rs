@@ -5,6 +5,7 @@
 
 pub mod backlog;
 mod direction;
+mod mass;
 pub mod one_way;
 pub mod renames;
 pub mod two_way;

@@ -38,7 +38,8 @@ pub(crate) enum FolderCommand {
     Confirm(SelectedGroup),
     /// Undo a mass change that waits for your decision, and bring the files back
     #[command(after_help = "Example: shoal folder merge ~/Documents\n\n\
-                      The folder need not be registered.")]
+                      The folder need not be registered. If its sync is running, the command waits for the result. It then \
+                      names each file that is still damaged or may be outdated, and exits with 4 if there is any.")]
     Merge(SelectedGroup),
     /// Sync the registered folders in the foreground, as the service does
     #[command(after_help = "Example: shoal folder run\n\n\

@@ -98,6 +98,20 @@ pub struct Listing {
     pub next: Option<String>,
 }
 
+/// A page of objects that cannot be read. Response to `GET unreadable/{bucket}`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct UnreadableList {
+    /// Objects, sorted by key.
+    pub objects: Vec<ObjectSchema>,
+    /// Always empty.
+    pub prefixes: Vec<String>,
+    /// The CIDs of those that are lost. The others may be on offline machines.
+    #[serde(default)]
+    pub lost: Vec<String>,
+    /// Value of `after` for the next page; null on the last page.
+    pub next: Option<String>,
+}
+
 /// A page of versions. Response to `GET versions/{bucket}/{key}` and `GET public-versions/{bucket}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = VersionInfoList)]

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use protocol_base::Cid;
 use protocol_base::fault_injection::Bugs;
 
+use crate::mass::changes_allowed;
+
 /// What one side has at a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Listed<'a> {
@@ -216,6 +218,31 @@ impl<'a> SyncState<'a> {
     /// Whether the run may destroy a file before it knows that its other transfers succeed.
     pub fn destroys_early(&self) -> bool {
         self.paths.iter().any(|path| path.is_obstacle || (path.is_at_risk() && path.is_unstored()))
+    }
+
+    fn destination_files(&self) -> impl Iterator<Item = &PathState<'a>> + Clone {
+        self.paths.iter().filter(|it| it.destination.file().is_some() && !it.path.ends_with('/'))
+    }
+
+    /// Whether the run would replace or delete so many files that ransomware or an accident may be the cause.
+    pub fn is_mass_change(&self) -> bool {
+        let files = self.destination_files();
+        let deleted = files.clone().filter(|it| self.delete && it.is_extraneous()).count();
+        let replaced = files.clone().filter(|it| it.is_at_risk() && it.is_unstored()).count();
+        deleted + replaced > changes_allowed(replaced == 0, files.count())
+    }
+
+    /// Whether the run would delete files, although the sides have no file with equal name and content.
+    /// An empty source has a [`Doubt`] of its own.
+    pub fn deletes_from_stranger(&self) -> bool {
+        let is_common = |path: &PathState<'_>| {
+            matches!(path.difference, Some(Difference::None | Difference::Labels))
+                && path.source.file().is_some_and(|file| file.size > 0)
+        };
+        self.delete
+            && self.destination_files().any(PathState::is_extraneous)
+            && self.paths.iter().any(|it| it.source.file().is_some() && !it.path.ends_with('/'))
+            && !self.paths.iter().any(is_common)
     }
 
     /// Whether every file of the source has an outcome.

@@ -4,13 +4,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protocol_base::Cid;
 use serde::{Deserialize, Serialize};
 
 use super::base::Base;
 use super::groups::database_of;
 use super::ledger::{Ledger, Record};
-use super::mass_change::Gauge;
+use super::mass_change::{BurstStart, Gauge, has_damage};
 use super::{FileAction, FileState, Reason, Target, View, below};
 
 /// The files that Git writes when it switches, merges or resets a branch.
@@ -80,23 +79,12 @@ fn is_written(file: &FileState, target: Target) -> bool {
 }
 
 /// Yields the path without one ending, then without two, and so on.
-fn shorter_names(path: &str) -> impl Iterator<Item = &str> {
+pub fn shorter_names(path: &str) -> impl Iterator<Item = &str> {
     let ends = path.rmatch_indices(['.', '_', '/']).take_while(|(_, mark)| *mark != "/");
     ends.map(|(end, _)| &path[..end])
 }
 
 impl View {
-    /// Returns the incoming edits whose modification time is older, as after a restore.
-    pub fn backdated(&self) -> BTreeMap<String, Cid> {
-        let edits = self.files.iter().filter_map(|(path, file)| {
-            let (object, base) = file.remote.zip(file.base)?;
-            let is_backdated = object.modified? < base.remote_modified?
-                && file.wanted(self.bugs) == Some(FileAction::Copy(Target::Local));
-            is_backdated.then(|| (path.clone(), object.cid))
-        });
-        edits.collect()
-    }
-
     /// Returns the working trees with a recent checkout, each with the side that receives it.
     pub fn checkouts(&self, ledger: &Ledger) -> BTreeSet<(String, Target)> {
         let noted =
@@ -127,26 +115,36 @@ impl View {
         let mut suspects = Vec::new();
         for (target, pending) in sides.into_iter().zip(pending) {
             for reason in [Reason::Rewrites(target), Reason::Deletions(target)] {
-                let folder = Gauge { view: self, ledger, tracked }.held_folder(&burst, reason);
+                let mut hold = Gauge { view: self, ledger, tracked }.hold(&burst, reason);
                 let paths = pending.iter().filter(|(_, origin)| {
                     burst.get(origin).is_some_and(|file| file.belongs_to(reason))
-                        && folder.as_ref().is_none_or(|folder| origin.starts_with(folder))
+                        && hold.as_ref().is_none_or(|it| origin.starts_with(&it.folder))
                 });
                 let paths: Vec<&String> = paths.map(|(path, _)| path).collect();
-                let Some(folder) = folder else {
-                    if burst.values().any(|file| file.belongs_to(reason) && file.is_suspect()) {
+                match &hold {
+                    None if burst.values().any(|it| it.belongs_to(reason) && it.is_suspect()) => {
                         suspects.extend(paths.into_iter().cloned());
                     }
-                    continue;
-                };
-                if !paths.is_empty() {
-                    self.bursts.insert(reason, folder);
-                    paths.into_iter().for_each(|path| self.hold(path, reason));
-                } else if pending.is_empty() && !self.is_preliminary {
+                    None => {}
+                    Some(hold) if !paths.is_empty() => {
+                        self.bursts.insert(reason, hold.folder.clone());
+                        paths.into_iter().for_each(|path| self.hold(path, reason));
+                    }
                     // Someone has restored the files.
-                    burst.retain(|_, file| !file.belongs_to(reason));
+                    Some(_) if pending.is_empty() && !self.is_preliminary => {
+                        burst.retain(|_, file| !file.belongs_to(reason));
+                        hold = None;
+                    }
+                    Some(_) => continue,
+                }
+                if ledger.holds.get(&reason) != hold.as_ref() && !self.is_preliminary {
+                    self.records.push(Record::Hold(reason, hold));
                 }
             }
+        }
+        if has_damage(&burst) && !has_damage(&ledger.burst) {
+            let version = ledger.files.values().map(|base| base.version).max().unwrap_or(0);
+            self.records.push(Record::BurstStart(BurstStart { files: self.synced_files, version }));
         }
         let ended = ledger.burst.keys().filter(|path| !burst.contains_key(*path));
         self.records.extend(ended.map(|path| Record::Burst(path.clone(), None)));
@@ -173,12 +171,16 @@ impl View {
             .filter(|(path, _)| !self.is_moving(path));
         let (created, replaced): (Vec<_>, Vec<_>) = changes.partition(|(_, it)| !it.exists(target));
         let all = || created.iter().chain(&replaced).map(|(path, file)| (path.as_str(), &***file));
-        let arriving: BTreeSet<_> = all().filter_map(|(_, file)| incoming(file)).collect();
+        // One new file excuses one deletion, whether it has that file's content or a part of its name.
+        let mut arriving: BTreeMap<_, usize> = BTreeMap::new();
+        for cid in all().filter_map(|(_, file)| incoming(file)) {
+            *arriving.entry(cid).or_default() += 1;
+        }
+        let mut new_names: BTreeSet<&str> = created.iter().map(|it| it.0.as_str()).collect();
         let inodes: BTreeMap<u64, &str> = all()
             .filter(|_| target == Target::Remote && !replaced.is_empty())
             .filter_map(|(path, file)| Some((file.local?.id?, path)))
             .collect();
-        let is_created = |path: &str| created.binary_search_by_key(&path, |it| it.0).is_ok();
         let is_at_source = |path: &str| match self.files.get(path) {
             Some(file) => file.exists(target.other()),
             None => ledger.files.contains_key(path),
@@ -226,7 +228,8 @@ impl View {
             let is_restore = match is_gone {
                 true => {
                     (origin != path && is_at_source(&origin))
-                        || (target == Target::Local && shorter_names(path).any(is_created))
+                        || (target == Target::Local
+                            && shorter_names(path).any(|it| new_names.remove(it)))
                 }
                 false => {
                     incoming(file) == Some(content(&entry.before)) || self.restored.contains(path)
@@ -239,16 +242,16 @@ impl View {
             let new_name = base.local.id.and_then(|id| inodes.get(&id)).filter(|it| **it != path);
             let is_unread =
                 file.is_paused || new_name.is_some_and(|it| self.files[*it].local_cid.is_none());
-            let is_lost = !is_unread && !arriving.contains(&content(&base));
+            let copies = arriving.get_mut(&content(&base)).filter(|count| **count > 0);
+            let is_kept = copies.map(|count| *count -= usize::from(is_gone)).is_some();
+            let is_lost = !is_unread && !is_kept;
             // A file that is hit twice was probably edited by its owner the first time.
             if is_lost && origin == path && base.local.size > 0 && !entry.is_gone {
                 entry.before = base;
             }
             entry.is_gone |= is_gone;
-            entry.is_deleted = (entry.is_deleted || is_lost)
-                && is_gone
-                && new_name.is_none()
-                && !arriving.contains(&content(&base));
+            entry.is_deleted =
+                (entry.is_deleted || is_lost) && is_gone && new_name.is_none() && !is_kept;
             entry.is_rewritten |= is_lost && !entry.is_deleted;
             origins.extend(
                 new_name

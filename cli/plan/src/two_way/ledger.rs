@@ -17,10 +17,11 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::base::{Base, DeletionCount};
-use super::below;
 use super::burst::BurstFile;
 use super::ignore::IgnoreSources;
 use super::late_edits::Origin;
+use super::mass_change::{BurstStart, HeldChange};
+use super::{Reason, below};
 
 /// The most records in a frame. Each has at most two paths.
 pub const FRAME_RECORDS_MAX: usize = 1024;
@@ -145,12 +146,14 @@ pub enum Record {
     Claims(String, Option<Vec<u64>>),
     Burst(String, Option<BurstFile>),
     Approved(String, Option<Cid>),
-    /// Forgets the burst and the approvals.
+    /// Forgets the burst, its holds and the approvals.
     Rest,
     Withheld(String, Option<Withheld>),
     Rules(IgnoreSources),
     Flag(Flag, bool),
     Origin(String, Option<Origin>),
+    Hold(Reason, Option<HeldChange>),
+    BurstStart(BurstStart),
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -169,6 +172,9 @@ pub struct Ledger {
     /// The roots of the groups in transit, each with the seals under which this computer may write.
     pub claims: BTreeMap<String, Vec<u64>>,
     pub burst: BTreeMap<String, BurstFile>,
+    pub burst_start: Option<BurstStart>,
+    /// The mass changes that wait for an answer.
+    pub holds: BTreeMap<Reason, HeldChange>,
     /// The changes that the user has agreed to: the new content, or `None` for a deletion.
     pub approved: BTreeMap<String, Option<Cid>>,
     pub withheld: BTreeMap<String, Withheld>,
@@ -255,9 +261,13 @@ impl Ledger {
             }
             Record::Claims(root, seals) => set(&mut self.claims, root, seals),
             Record::Burst(path, file) => set(&mut self.burst, path, file),
+            Record::BurstStart(start) => self.burst_start = Some(start),
+            Record::Hold(reason, held) => set(&mut self.holds, reason, held),
             Record::Approved(path, content) => drop(self.approved.insert(path, content)),
             Record::Rest => {
                 self.burst.clear();
+                self.burst_start = None;
+                self.holds.clear();
                 self.approved.clear();
             }
             Record::Withheld(path, why) => set(&mut self.withheld, path, why),
@@ -290,23 +300,25 @@ impl Ledger {
             .chain(entries(&self.withheld, Record::Withheld))
             .chain(self.rules.clone().map(Record::Rules))
             .chain(self.flags.iter().map(|flag| Record::Flag(*flag, true)))
-            .chain(entries(&self.origins, Record::Origin));
+            .chain(entries(&self.origins, Record::Origin))
+            .chain(entries(&self.holds, Record::Hold))
+            .chain(self.burst_start.map(Record::BurstStart));
         let bases = files.chain(folders).chain(ids);
         let revision = [Record::Revision(self.revision.clone())];
         header.into_iter().chain(bases).chain(intents).chain(waits).chain(revision)
     }
 }
 
-fn set<T>(map: &mut BTreeMap<String, T>, path: String, value: Option<T>) {
+fn set<K: Ord, T>(map: &mut BTreeMap<K, T>, path: K, value: Option<T>) {
     match value {
         Some(value) => map.insert(path, value),
         None => map.remove(&path),
     };
 }
 
-fn entries<T: Clone>(
-    map: &BTreeMap<String, T>,
-    record: fn(String, Option<T>) -> Record,
+fn entries<K: Clone, T: Clone>(
+    map: &BTreeMap<K, T>,
+    record: fn(K, Option<T>) -> Record,
 ) -> impl Iterator<Item = Record> {
     map.iter().map(move |(path, value)| record(path.clone(), Some(value.clone())))
 }
@@ -317,8 +329,7 @@ impl Record {
         if let Self::Origin(_, Some(origin)) = self {
             return Some(&mut origin.version);
         }
-        let has_version = !matches!(self, Self::Burst(..));
-        self.base_mut().filter(|_| has_version).map(|base| &mut base.version)
+        self.base_mut().map(|base| &mut base.version)
     }
 
     fn base_mut(&mut self) -> Option<&mut Base> {

@@ -3,29 +3,51 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cli_base::target::parents;
+use protocol_base::Cid;
+use serde::{Deserialize, Serialize};
 
 use super::burst::{Burst, BurstFile, work_tree_of};
 use super::ledger::Ledger;
 use super::{FileAction, Reason, Target, View};
+use crate::mass::{CHANGES_MAX, EMPTIED_FILES_MIN, MAJORITY_FILES_MIN, changes_allowed};
 
 /// A burst has ended after this many seconds without a deletion or a rewrite.
 pub const REST_SECONDS: u64 = 60;
 const REST_NANOS: u64 = REST_SECONDS * 1_000_000_000;
-/// Changing more files than this is a mass change in any folder.
-const CHANGES_MAX: usize = 500;
-/// From this many files, changing over half of the folder is a mass change.
-const MAJORITY_FILES_MIN: usize = 10;
-/// From this many files, emptying the folder is a mass deletion.
-const EMPTIED_FILES_MIN: usize = 3;
 /// The most changes that sync outside a held folder. With more, the damage may be spreading.
 const OUTSIDE_FILES_MAX: usize = 9;
 /// At most one in this many changes of a burst lies outside the held folder.
 const OUTSIDE_ONE_IN: usize = 10;
 
-/// Returns how many of `total` files may change without a question.
-fn changes_allowed(reason: Reason, total: usize) -> usize {
-    let allowed = (total / 2).clamp(MAJORITY_FILES_MIN - 1, CHANGES_MAX);
-    if reason.is_deletion() { allowed.min(total.max(EMPTIED_FILES_MIN) - 1) } else { allowed }
+/// A mass change that waits for an answer. Its files are those of the burst in its folder.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HeldChange {
+    /// The prefix of the folder that waits.
+    pub folder: String,
+    /// How many changes could have passed when it was first held.
+    pub allowed: usize,
+}
+
+/// The synced folder when a burst began.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BurstStart {
+    pub files: usize,
+    /// The newest version among those files.
+    pub version: u64,
+}
+
+pub(super) fn has_damage(burst: &Burst) -> bool {
+    burst.values().any(BurstFile::is_damaged)
+}
+
+/// Returns a test for the paths in the working trees that have had a checkout during a burst.
+fn checkout_test(burst: &Burst) -> impl Fn(&str) -> bool {
+    let marks = burst.iter().filter(|(_, file)| !file.is_damaged());
+    let work_trees: Vec<&str> = marks.filter_map(|(path, _)| work_tree_of(path)).collect();
+    move |path| {
+        work_trees.iter().any(|it| path.starts_with(it))
+            && !parents(path).any(|it| it.ends_with(".git"))
+    }
 }
 
 /// Measures the bursts of one round.
@@ -37,44 +59,77 @@ pub(super) struct Gauge<'a> {
 }
 
 impl Gauge<'_> {
-    /// Returns the prefix of the folder that must wait, if the burst is a mass change.
-    pub(super) fn held_folder(&self, burst: &Burst, reason: Reason) -> Option<String> {
-        let (counted, outside_max) = match self.view.max_delete {
+    /// Returns the hold on a burst that is a mass change, or has been held as one. Later changes only
+    /// widen a hold. It ends without an answer only if Git's index or `--max-delete` covers its files.
+    pub(super) fn hold(&self, burst: &Burst, reason: Reason) -> Option<HeldChange> {
+        let recorded = self.ledger.holds.get(&reason).filter(|held| {
+            self.unproven(burst, reason).len() > held.allowed.max(self.view.max_delete.unwrap_or(0))
+        });
+        match (recorded, self.measure(burst, reason)) {
+            (Some(old), Some(new)) => {
+                let shared = parents(&old.folder).map(|it| &old.folder[..=it.len()]);
+                let folder = shared.filter(|it| new.folder.starts_with(it)).last().unwrap_or("");
+                Some(HeldChange {
+                    folder: folder.to_owned(),
+                    allowed: old.allowed.min(new.allowed),
+                })
+            }
+            (old, new) => old.cloned().or(new),
+        }
+    }
+
+    fn measure(&self, burst: &Burst, reason: Reason) -> Option<HeldChange> {
+        let (counted, allowed, outside_max) = match self.view.max_delete {
             Some(limit) if reason.is_deletion() => {
                 let deleted = || burst.iter().filter(|(_, it)| it.is_deleted);
                 let own = deleted().filter(|(_, it)| it.belongs_to(reason));
-                (deleted().count() > limit).then(|| (own.map(|it| it.0.as_str()).collect(), 0))?
+                let own = Vec::from_iter(own.map(|it| it.0.as_str()));
+                let allowed = limit.min(own.len().saturating_sub(1));
+                (deleted().count() > limit).then_some((own, allowed, 0))?
             }
             limit => {
                 let counted = Some(self.counted(burst, reason)).filter(|it| !it.is_empty())?;
-                let allowed = changes_allowed(reason, self.total(burst, reason));
+                let allowed = self.allowed(burst, reason, &counted).max(limit.unwrap_or(0));
                 // The folder must be a mass change by itself, or it would stop waiting unanswered.
-                let excess = counted.len().checked_sub(allowed.max(limit.unwrap_or(0)))?;
+                let excess = counted.len().checked_sub(allowed)?;
                 let outside_max = excess.checked_sub(1)?.min(counted.len() / OUTSIDE_ONE_IN);
-                (counted, outside_max.min(OUTSIDE_FILES_MAX))
+                (counted, allowed, outside_max.min(OUTSIDE_FILES_MAX))
             }
         };
-        Some(self.smallest_folder(burst, reason, &counted, outside_max).to_owned())
+        let folder = self.smallest_folder(burst, reason, &counted, outside_max).to_owned();
+        Some(HeldChange { folder, allowed })
+    }
+
+    /// Returns how many of the `counted` changes may pass. New files cannot make damage look small:
+    /// if 40 photos arrive while 30 of 31 drawings are rewritten, the 30 still count against the 31.
+    fn allowed(&self, burst: &Burst, reason: Reason, counted: &[&str]) -> usize {
+        let allowed = changes_allowed(reason.is_deletion(), self.total(burst, reason));
+        let start = self.ledger.burst_start.filter(|_| has_damage(&self.ledger.burst));
+        start.map_or(allowed, |start| {
+            let newer = counted.iter().filter(|path| burst[**path].before.version > start.version);
+            allowed.min(changes_allowed(reason.is_deletion(), start.files) + newer.count())
+        })
     }
 
     /// Returns the sorted paths of the changes that no checkout explains.
     fn counted<'b>(&self, burst: &'b Burst, reason: Reason) -> Vec<&'b str> {
-        let marks = burst.iter().filter(|(_, file)| !file.is_damaged());
-        let work_trees: Vec<&str> = marks.filter_map(|(path, _)| work_tree_of(path)).collect();
-        let is_checked_out = |path: &str| {
-            work_trees.iter().any(|it| path.starts_with(it))
-                && !parents(path).any(|it| it.ends_with(".git"))
-        };
+        let mut counted = self.unproven(burst, reason);
+        // A few rewrites need no proof from the index, which may be unreadable.
+        if !reason.is_deletion() && counted.len() <= CHANGES_MAX {
+            let is_checked_out = checkout_test(burst);
+            counted.retain(|path| !is_checked_out(path));
+        }
+        counted
+    }
+
+    /// Returns the sorted paths of the changes that Git's index does not show to be a checkout's.
+    fn unproven<'b>(&self, burst: &'b Burst, reason: Reason) -> Vec<&'b str> {
+        let is_checked_out = checkout_test(burst);
         let damaged = burst.iter().filter(|(path, file)| {
             let is_in_git = self.tracked.contains(*path) && is_checked_out(path);
             file.belongs_to(reason) && file.is_damaged() && (file.is_suspect() || !is_in_git)
         });
-        let mut counted: Vec<&str> = damaged.map(|(path, _)| path.as_str()).collect();
-        // A few rewrites need no proof from the index, which may be unreadable.
-        if !reason.is_deletion() && counted.len() <= CHANGES_MAX {
-            counted.retain(|path| !is_checked_out(path));
-        }
-        counted
+        damaged.map(|(path, _)| path.as_str()).collect()
     }
 
     /// Returns the number of files before the burst.
@@ -135,7 +190,7 @@ impl Gauge<'_> {
         for reason in [Reason::Rewrites(Target::Local), Reason::Deletions(Target::Local)] {
             if runs.is_empty()
                 || (reason.is_deletion() && self.view.max_delete.is_some())
-                || self.held_folder(&self.ledger.burst, reason).is_some()
+                || self.hold(&self.ledger.burst, reason).is_some()
             {
                 continue;
             }
@@ -146,7 +201,7 @@ impl Gauge<'_> {
             for run in &runs {
                 let paths = run.iter().map(|(_, path)| *path);
                 let paths = Vec::from_iter(paths.filter(|it| counted.binary_search(it).is_ok()));
-                if paths.len() + untimed > changes_allowed(reason, total) {
+                if paths.len() + untimed > changes_allowed(reason.is_deletion(), total) {
                     break;
                 }
                 if reason.is_deletion() {
@@ -160,10 +215,27 @@ impl Gauge<'_> {
 }
 
 impl View {
+    /// Returns the incoming edits that may be restores, and so no part of a burst: those whose
+    /// modification time is older, or all of them if they could be held.
+    pub fn possible_restores(&self, ledger: &Ledger) -> BTreeMap<String, Cid> {
+        let reason = Reason::Rewrites(Target::Local);
+        let edits = self.files.iter().filter_map(|(path, file)| {
+            let is_edit = file.wanted(self.bugs) == Some(FileAction::Copy(Target::Local));
+            Some((path, file.remote.filter(|_| is_edit)?, file.base?))
+        });
+        let may_be_held = ledger.holds.contains_key(&reason)
+            || edits.clone().count() > changes_allowed(reason.is_deletion(), self.synced_files);
+        let edits = edits.filter(|(_, object, base)| {
+            may_be_held
+                || object.modified.zip(base.remote_modified).is_some_and(|(new, old)| new < old)
+        });
+        edits.map(|(path, object, _)| (path.clone(), object.cid)).collect()
+    }
+
     /// Whether so many objects are gone that it matters when they were deleted.
     pub fn needs_deletion_times(&self) -> bool {
         let deletion = Some(FileAction::Delete(Target::Local));
         let count = self.files.values().filter(|it| it.wanted(self.bugs) == deletion).count();
-        count > changes_allowed(Reason::Deletions(Target::Local), self.synced_files)
+        count > changes_allowed(true, self.synced_files)
     }
 }

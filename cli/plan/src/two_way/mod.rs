@@ -38,7 +38,7 @@ pub use self::following::enters_hidden_folder;
 use self::groups::{Group, Install};
 use self::late_edits::LateEdit;
 use self::ledger::Record;
-pub use self::mass_change::REST_SECONDS;
+pub use self::mass_change::{BurstStart, HeldChange, REST_SECONDS};
 pub use self::notice::Notice;
 pub use self::path::{FileAction, FileState, FolderAction, FolderState};
 pub use self::pipeline::{Context, Planned, plan};
@@ -65,7 +65,7 @@ pub struct View {
     pub bugs: Bugs,
     /// The groups, by their roots.
     pub groups: BTreeMap<String, Group>,
-    /// Those of the [`Self::backdated`] objects that equal one of their earlier versions.
+    /// Those of the [`Self::possible_restores`] that equal one of their earlier versions.
     pub restored: BTreeSet<String>,
     /// The new paths of the [`Self::departed_folders`] whose renames the cluster has recorded.
     pub renamed_folders: BTreeMap<String, String>,
@@ -97,6 +97,17 @@ impl View {
     /// Returns the hashed files that need `is_equal`, or a pause.
     pub fn uncompared(&self) -> Vec<String> {
         self.paths_that(FileState::needs_comparison)
+    }
+
+    /// Returns the changed objects that may make a local file or group a conflict copy. They need
+    /// `is_remote_lost`.
+    pub fn rivals(&self) -> Vec<String> {
+        let changed = |side| {
+            let files = self.files.iter().filter(|(_, it)| !it.is_paused);
+            files.filter(move |(_, it)| it.exists(side) && it.has_changed(side)).map(|it| it.0)
+        };
+        let edited: BTreeSet<&str> = changed(Target::Local).map(|it| self.root_of(it)).collect();
+        changed(Target::Remote).filter(|it| edited.contains(self.root_of(it))).cloned().collect()
     }
 
     fn paths_that(&self, needs: fn(&FileState) -> bool) -> Vec<String> {

@@ -91,6 +91,8 @@ pub struct FileState {
     pub is_urgent: bool,
     /// Whether the cluster must refuse the write if this late edit would gain readers.
     pub is_guarded: bool,
+    /// Whether no machine of the cluster has the content of a conflicting object, and none is offline.
+    pub is_remote_lost: bool,
     /// The side that gets a copy even if it has the content.
     pub forced: Option<Target>,
     /// What an upload stores as [`RemoteObject::seal`]. It is set for the members of a group.
@@ -238,6 +240,7 @@ impl FileState {
             return false;
         };
         self.is_equal.is_none()
+            && !self.is_remote_lost
             && self.is_edited(Target::Local)
             && self.is_edited(Target::Remote)
             && !self.is_symlink
@@ -274,6 +277,7 @@ impl FileState {
         match Direction::Both.decide(local, remote, self.has_equal_content()) {
             Verdict::Copy(target) => Some(FileAction::Copy(target)),
             Verdict::Delete(target) => Some(FileAction::Delete(target)),
+            Verdict::Conflict if self.is_remote_lost => Some(FileAction::Copy(Target::Remote)),
             Verdict::Conflict => Some(FileAction::SetAside(Target::Local)),
             Verdict::Agree => match self.local.zip(self.remote) {
                 Some((local, remote)) => self.wanted_for_equal_content(local, remote),

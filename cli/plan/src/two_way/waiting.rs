@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use cli_base::target::parents;
+use serde::{Deserialize, Serialize};
 
 use super::ledger::{Ledger, Record, Withheld};
 use super::{FileAction, Target, View};
 
-/// Why a path waits. A [`Target`] is the side that the sync would change.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+/// Why a path waits. A [`Target`] is the side that the sync would change. The ledger stores both by
+/// position, so new variants go last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Reason {
     /// A program is writing to the file or to its group.
     Open,

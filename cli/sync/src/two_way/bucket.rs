@@ -26,7 +26,7 @@ use cli_transfer::share_binding::ShareBinding;
 use cli_transfer::upload::options::Labels;
 use cli_transfer::upload::source::Source;
 use cli_transfer::upload::store::{Basis, Uploader};
-use cli_transfer::{blocking, is_transient, preserve};
+use cli_transfer::{JOBS_DEFAULT, blocking, is_transient, preserve};
 use protocol_api::FileAttributes;
 use protocol_base::dag::ByteRange;
 use protocol_base::limits::CHUNK_BYTES;
@@ -37,11 +37,11 @@ use super::directory::{Directory, resolve, with_executable};
 use super::ignore_files::{self, IgnoreFiles, is_absence};
 use super::listing::{LiveListing, SEAL_ENTRY};
 use super::privacy::{OTHERS_BITS, Privacy, is_in_private_folder, is_private};
-use super::sides::{Download, Refreshed, RemoteListing, RemoteSide, Upload, changed};
+use super::sides::{Download, Refreshed, Remedies, RemoteListing, RemoteSide, Upload, changed};
 use super::symlinks::Symlinks;
 use super::versions;
 use crate::local::{NANOS_PER_SECOND, local_file};
-use crate::remote::{Side, compare, deletion, replacing};
+use crate::remote::{Side, compare, deletion, replacing, unreadable};
 use crate::snapshot;
 
 const DEFAULT_MODE: u32 = 0o644;
@@ -385,6 +385,15 @@ impl RemoteSide for Bucket<'_> {
         };
         file.rewind().map_err(failed)?;
         blocking(move || Ok(git_index::paths(BufReader::new(file)).unwrap_or_default())).await
+    }
+
+    async fn undo_plan(&self, folder: &str, damaged: &[&str]) -> Result<Remedies, Fault> {
+        Box::pin(versions::undo_plan(self.side, folder, damaged)).await
+    }
+
+    async fn lost_among(&self, paths: &[String]) -> Result<BTreeSet<Cid>, Fault> {
+        let keys = Vec::from_iter(paths.iter().map(String::as_str));
+        Ok(Box::pin(unreadable::among(self.side, &keys, JOBS_DEFAULT.into())).await?.lost)
     }
 
     async fn restore(&self, path: &str, cid: Cid, renamed: Option<&str>) -> Result<(), Fault> {

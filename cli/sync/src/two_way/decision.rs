@@ -1,10 +1,12 @@
 //! Carries the user's answers from `shoal folder confirm` and `merge` to the sync, through a file.
 
 use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, BufRead, BufReader};
 use std::path::Path;
-use std::{fs, io};
 
 use cli_base::failure::io_fault;
+use cli_base::output;
 use protocol_base::{Fault, Kind};
 use serde::{Deserialize, Serialize};
 
@@ -14,6 +16,8 @@ use super::journal;
 use super::status::{self, FolderStatus, Waiting};
 
 const DECISION_FILE: &str = ".shoal/decision.json";
+/// What the last decision could not do, in a line for each file. It exists only if there is any.
+const SHORTFALL_FILE: &str = ".shoal/shortfall.txt";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -132,6 +136,7 @@ pub fn decide(
             groups.iter().filter_map(|it| it.effect(decision)).collect::<Vec<_>>().join(", and ")
         }
     };
+    record_shortfall(directory, &[])?;
     Answer::update(directory, |answer| {
         // The user's last word about a reason counts.
         let is_replaced = |id: &str| groups.iter().any(|it| id.starts_with(&it.reason));
@@ -142,6 +147,31 @@ pub fn decide(
         answer.decision = hold.map(|_| decision);
     })?;
     Ok(format!("the {} sync will {effect}", if status.is_running { "running" } else { "next" }))
+}
+
+/// Returns whether a decision has yet to be carried out.
+pub fn is_pending(directory: &Path) -> bool {
+    Answer::is_waiting(directory)
+}
+
+pub(super) fn record_shortfall(directory: &Path, lines: &[String]) -> Result<(), Fault> {
+    let path = directory.join(SHORTFALL_FILE);
+    let text = String::from_iter(lines.iter().map(|line| output::plain(line) + "\n"));
+    let written = match lines {
+        [] if !path.exists() => Ok(()),
+        [] => fs::remove_file(&path),
+        _ => fs::write(&path, text),
+    };
+    written.map_err(|error| io_fault("cannot write", &path, &error))
+}
+
+/// Returns a line for each file that the last decision has left damaged or possibly outdated.
+pub fn shortfall(directory: &Path) -> Result<Vec<String>, Fault> {
+    let path = directory.join(SHORTFALL_FILE);
+    match File::open(&path).and_then(|file| BufReader::new(file).lines().collect()) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        lines => lines.map_err(|error| io_fault("cannot read", &path, &error)),
+    }
 }
 
 fn unanswered(directory: &Path, status: &FolderStatus) -> Fault {

@@ -179,7 +179,7 @@ impl<'a> LiveListing<'a> {
     /// Applies the feed up to the present and returns its cursor, or `None` if it has a gap.
     async fn catch_up(&self) -> Result<Option<String>, Fault> {
         if self.checks_losses.get() {
-            let lost = unreadable::in_folder(self.side).await?;
+            let lost = unreadable::in_folder(self.side).await?.sizes;
             for (key, object) in self.objects.borrow_mut().iter_mut() {
                 if object.is_lost != lost.contains_key(&object.cid) {
                     object.is_lost = !object.is_lost;

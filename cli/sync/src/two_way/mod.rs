@@ -42,6 +42,7 @@ use cli_transfer::report::Report;
 use cli_transfer::share_binding::{BindOptions, OnReplacement};
 use protocol_base::{Fault, Kind};
 
+use self::decision::Answer;
 use self::home::HomeRecord;
 use self::monitor::{report_action, report_events, report_problems};
 use self::session::{FolderEngine, Session, moved_to};
@@ -153,20 +154,19 @@ impl<'a> TwoWay<'a> {
             };
             report.plan(verb, &format!("{path}/"));
         }
+        let is_answered = Answer::is_waiting(self.directory);
+        if is_answered {
+            report
+                .warn("this plan leaves out your decision, which the next sync carries out first");
+        }
         for (reason, paths) in engine.agenda.borrow().waiting() {
-            let group = waiting::describe(self, reason, &paths, None);
-            report.warn(&format!("a sync holds back {} paths ({})", group.count, group.reason));
-            let verb = if reason == Reason::Deletions(Target::Local) {
-                "delete locally"
+            paths.iter().for_each(|path| report.plan("hold back", path));
+            let Waiting { count, reason, .. } = waiting::describe(self, reason, &paths, None);
+            let detail = format!("a sync holds back {count} paths ({reason})");
+            if is_answered {
+                report.warn(&detail)
             } else {
-                "delete remotely"
-            };
-            for path in &paths {
-                if group.is_deletion() {
-                    report.deleted_as(verb, path);
-                } else {
-                    report.plan("hold back", path);
-                }
+                report.fail(Fault::new(Kind::Conflict, detail))
             }
         }
         let mut agenda = engine.agenda.borrow_mut();

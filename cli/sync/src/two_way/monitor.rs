@@ -251,6 +251,7 @@ pub(super) fn report_events(agenda: &mut Agenda, report: &Report) {
                 report.conflict(&copy);
             }
             Event::Notice(notice) => report.warn(&notice.to_string()),
+            Event::ReplacesLost(path) => report.warn(&format!("the cluster has lost its version of {path}, so this computer's file takes its place")),
             Event::NotRestored(fault) => report.fail(fault),
             Event::RolledBack => report.warn("the cluster was recovered from a disaster or a backup, so both sides are merged and nothing is deleted"),
         }

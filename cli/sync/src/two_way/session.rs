@@ -18,9 +18,9 @@ use cli_transfer::{blocking, is_transient};
 use protocol_base::{Fault, Kind};
 
 use super::bucket::Bucket;
-use super::decision::{Answer, Decision};
+use super::decision::{Answer, Decision, record_shortfall};
 use super::directory::Directory;
-use super::engine::{Engine, EngineSettings, Hold, IsUnsettled, Round};
+use super::engine::{Engine, EngineSettings, Event, Hold, IsUnsettled, Round};
 use super::journal::{self, Journal};
 use super::monitor::{Monitor, held_deletions};
 use super::sides::{RemoteSide, STAGING};
@@ -189,22 +189,39 @@ impl<'a> Session<'a> {
             }
             let applied = Box::pin(self.engine.decide(reason, decision == Decision::Confirm)).await;
             if !applied.as_ref().is_err_and(is_transient) {
+                self.report_outcome(applied.as_ref().copied())?;
                 Answer::update(directory, |stored| {
                     stored.hold = None;
                     stored.groups.retain(|id, _| !id.starts_with(&group.reason));
                 })?;
             }
-            if !applied? {
-                warn_of_lapse(directory);
-            }
+            applied?;
             round = Round::Acted;
         }
         // The question has changed or gone away, and its answer must not apply to a later one.
         if round == Round::Quiet && self.engine.agenda.borrow().unsettled == 0 {
-            warn_of_lapse(directory);
+            self.report_outcome(Ok(false))?;
             Answer::clear(directory)?;
         }
         Ok(round)
+    }
+
+    /// Leaves what a decision could not do for `shoal folder merge`, which waits for it.
+    fn report_outcome(&self, is_applied: Result<bool, &Fault>) -> Result<(), Fault> {
+        let directory = self.sync.directory;
+        let agenda = self.engine.agenda.borrow();
+        let faults = agenda.events.iter().filter_map(|event| {
+            let Event::NotRestored(fault) = event else { return None };
+            Some(fault)
+        });
+        let mut lines = Vec::from_iter(faults.chain(is_applied.err()).map(|it| it.detail.clone()));
+        if matches!(is_applied, Ok(false)) {
+            let shown = directory.display();
+            let lapse = format!("{shown} has changed since your decision, so it was not applied");
+            output::warning(&lapse);
+            lines.push(lapse);
+        }
+        record_shortfall(directory, &lines)
     }
 
     /// Tidies up after a burst of changes.
@@ -233,11 +250,6 @@ impl<'a> Session<'a> {
             output::warning(&fault.detail);
         }
     }
-}
-
-fn warn_of_lapse(directory: &Path) {
-    let shown = directory.display();
-    output::warning(&format!("{shown} has changed since your decision, so it was not applied"));
 }
 
 /// Returns where the remote folder that was synced is now, if it was renamed.

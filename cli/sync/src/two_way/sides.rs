@@ -157,6 +157,24 @@ pub(super) struct Download<'a> {
     pub(super) seed: Option<&'a str>,
 }
 
+/// What the cluster's history says about one file, after a burst.
+#[derive(Clone, Debug)]
+pub(super) enum Remedy {
+    /// Its last good version. `caveat` says why a later one may be good too.
+    Restore { cid: Cid, version: u64, moved_to: Option<String>, caveat: Option<String> },
+    /// Its last good version is no longer retained.
+    Lost { version: u64 },
+    /// The burst has created it.
+    Delete,
+    /// Its last change is a colleague's, and no part of the burst.
+    Keep,
+    /// Its last change is no part of the burst, but may be damage for this reason.
+    Doubt(String),
+}
+
+/// The remedy for each path, with the current version to which it applies.
+pub(super) type Remedies = BTreeMap<String, (Option<u64>, Remedy)>;
+
 pub(super) type RemoteListing = BTreeMap<String, Box<RemoteObject>>;
 
 /// The remote folder, and the transfers between it and the directory.
@@ -214,6 +232,14 @@ pub(super) trait RemoteSide {
     /// Returns the paths in the Git index that one side has at `path`.
     async fn read_git_index(&self, _side: Target, _path: &str) -> Result<Vec<String>, Fault> {
         Ok(Vec::new())
+    }
+
+    /// Finds the burst that has damaged these files, in the history of the folder with this prefix.
+    async fn undo_plan(&self, folder: &str, damaged: &[&str]) -> Result<Remedies, Fault>;
+
+    /// Returns the content of those of these objects that are lost, and not merely offline.
+    async fn lost_among(&self, _paths: &[String]) -> Result<BTreeSet<Cid>, Fault> {
+        Ok(BTreeSet::new())
     }
 
     /// Makes the latest version of `path` with this content current again, with its metadata. A

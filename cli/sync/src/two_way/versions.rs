@@ -9,17 +9,19 @@ use cli_client::listing::Pages;
 use cli_client::metadata::read_bucket;
 use cli_client::moves::{self, move_object};
 use cli_client::request::ApiRequest;
+use cli_client::undo;
 use cli_plan::two_way::late_edits::{LateEdit, Origin};
 use cli_transfer::scan::LISTING_ENTRIES_MAX;
 use cli_transfer::{JOBS_DEFAULT, is_transient};
 use futures::stream::{self, StreamExt, TryStreamExt};
 use protocol_api::doctor::text::shell_word;
-use protocol_api::{Object, ObjectOp, TrashList};
+use protocol_api::{Object, ObjectOp, TrashList, UndoRequest, UndoStep};
 use protocol_base::limits::NEW_TRASH_MS;
 use protocol_base::{Cid, Fault, Kind};
 
 use super::bucket::Bucket;
 use super::listing::{object_of, parse_time};
+use super::sides::{Remedies, Remedy};
 use crate::local::local_file;
 use crate::remote::{Side, replacing};
 
@@ -53,11 +55,13 @@ pub(super) async fn find_outdated(
     let mut outdated = BTreeSet::new();
     while let Some((key, versions)) = histories.try_next().await? {
         let name = folder.listed_name(key);
-        let mut versions = versions.iter().filter_map(|version| object_of(&name, version).ok());
+        let versions = versions.iter().filter_map(|version| object_of(&name, version).ok());
         match files.get(key) {
             Some(cid) => {
-                let current = bucket.listing.objects().get(key).map(|it| it.version);
-                let had_it = versions.any(|it| it.cid == *cid && Some(it.version) != current);
+                // Content that was only stored twice in a row has not come back.
+                let is_current = bucket.listing.objects().get(key).is_some_and(|it| it.cid == *cid);
+                let had_it =
+                    versions.skip_while(|it| is_current && it.cid == *cid).any(|it| it.cid == *cid);
                 outdated.extend(had_it.then(|| key.clone()));
             }
             None => elsewhere.extend(versions.map(|it| (it.cid, it.modified))),
@@ -163,6 +167,35 @@ pub(super) async fn recorded_rename(
         moves::recorded_rename(endpoints, &BucketPrefix { bucket, prefix }, &member).await?;
     let relative = found.as_deref().and_then(|it| it.strip_prefix(&folder.location().prefix));
     Ok(relative.and_then(|it| it.strip_suffix('/')).map(str::to_owned))
+}
+
+/// See [`super::sides::RemoteSide::undo_plan`].
+pub(super) async fn undo_plan(
+    Side { endpoints, folder }: Side<'_>,
+    within: &str,
+    damaged: &[&str],
+) -> Result<Remedies, Fault> {
+    let sample = damaged.iter().step_by(damaged.len().div_ceil(UndoRequest::HELD_MAX).max(1));
+    let held = sample.map(|path| folder.listed_name(path).key).collect();
+    let Name { bucket, key: prefix } = folder.listed_name(within);
+    let plan = undo::plan(endpoints, &bucket, &UndoRequest { prefix, id: None, held }).await?;
+    let relative = |key: &str| key.strip_prefix(&folder.location().prefix).map(str::to_owned);
+    let number = |text: Option<String>| text.and_then(|it| it.parse().ok());
+    let files = plan.steps.into_iter().filter(|it| !it.step.key.ends_with('/'));
+    let remedies = files.filter_map(|UndoStep { step, version, cid, moved_to, reason, .. }| {
+        let remedy = match (step.action.as_str(), number(version), cid) {
+            ("keep", ..) => Remedy::Keep,
+            ("doubt", ..) => Remedy::Doubt(reason.unwrap_or_default()),
+            (_, None, _) => Remedy::Delete,
+            (_, Some(version), None) => Remedy::Lost { version },
+            (_, Some(version), Some(cid)) => {
+                let moved_to = moved_to.as_deref().and_then(relative);
+                Remedy::Restore { cid: cid.parse().ok()?, version, moved_to, caveat: reason }
+            }
+        };
+        Some((relative(&step.key)?, (number(step.current), remedy)))
+    });
+    Ok(remedies.collect())
 }
 
 /// Restores the version with this content. If a move took it to `renamed`, moves the object back.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::{Path, Query, State};
 use protocol_api as api;
+use protocol_base::Kind;
 use protocol_blocks::repair::ContentRoots;
 use protocol_metadata::metadata::policy::{Action, Operation, Rights};
 use protocol_metadata::metadata::{BucketName, ListQuery, Source, query};
@@ -24,13 +25,13 @@ const PAGE_BYTES_MAX: u64 = 16 << 30;
 /// current versions are examined. Requires the right to list the prefix.
 #[utoipa::path(get, path = "/api/v1/unreadable/{bucket}",
     params(("prefix" = Option<String>, Query), ("after" = Option<String>, Query), ("limit" = Option<usize>, Query)),
-    responses((status = 200, body = api::Listing), (status = 404, body = api::Problem)))]
+    responses((status = 200, body = api::UnreadableList), (status = 404, body = api::Problem)))]
 pub(super) async fn list_unreadable(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Path(bucket): Path<String>,
     Query(query): Query<Vec<(String, String)>>,
-) -> Result<Json<api::Listing>, Failure> {
+) -> Result<Json<api::UnreadableList>, Failure> {
     let bucket = named(BucketName::new(&bucket))?;
     let mut params = Params::new(query);
     let list = ListQuery {
@@ -68,5 +69,7 @@ pub(super) async fn list_unreadable(
         Ok(objects.collect::<Result<_, _>>()?)
     };
     let objects = access::in_bucket(&api, &caller, &bucket, GUARDED, describe).await?;
-    Ok(Json(api::Listing { objects, prefixes: Vec::new(), next }))
+    let lost = faults.iter().filter(|(_, fault)| fault.kind == Kind::Corrupt);
+    let lost = lost.map(|(root, _)| root.to_string()).collect();
+    Ok(Json(api::UnreadableList { objects, prefixes: Vec::new(), lost, next }))
 }

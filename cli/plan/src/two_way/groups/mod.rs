@@ -263,6 +263,7 @@ impl View {
         }
         let both_changed = local == Change::Real && remote == Change::Real;
         let is_lost = files().any(|(_, it)| it.remote.is_some_and(|object| object.is_lost));
+        let has_lost_rival = both_changed && files().any(|(_, it)| it.is_remote_lost);
         if both_changed && is_local != is_remote {
             // An edit wins over a deletion, and a repository needs its empty directories too.
             for (path, folder) in self.folders.range_mut(super::below(root.trim_end_matches('/'))) {
@@ -285,6 +286,7 @@ impl View {
         });
         if local > remote
             || keeps_all
+            || has_lost_rival
             || (both_changed && !is_remote)
             || (needs_repair && remote == Change::None)
         {

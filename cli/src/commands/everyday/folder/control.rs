@@ -6,7 +6,7 @@ use std::time::Duration;
 use cli_base::failure::Failure;
 use cli_base::output;
 use cli_sync::two_way::decision::{self, Decision};
-use cli_sync::two_way::status::FolderStatus;
+use cli_sync::two_way::status::{Activity, FolderStatus};
 use protocol_base::{Fault, Kind};
 
 use super::runner_status::RunnerStatus;
@@ -49,7 +49,11 @@ pub(super) async fn remove(directory: &Path, json: bool) -> Result<(), Failure> 
     print_result(&directory, &message, json)
 }
 
-pub(super) fn decide(args: &SelectedGroup, decision: Decision, json: bool) -> Result<(), Failure> {
+pub(super) async fn decide(
+    args: &SelectedGroup,
+    decision: Decision,
+    json: bool,
+) -> Result<(), Failure> {
     let given = &args.folder.directory;
     let registered = registered_path(given);
     let directory = registered.clone().or_else(|_| files::resolve(given))?;
@@ -66,7 +70,31 @@ pub(super) fn decide(args: &SelectedGroup, decision: Decision, json: bool) -> Re
         }
         None => {}
     }
+    if decision == Decision::Merge && status.is_running && is_carried_out(&directory).await {
+        let shortfall = decision::shortfall(&directory)?;
+        if !shortfall.is_empty() {
+            shortfall.iter().for_each(|line| output::warning(line));
+            let detail = "not every file is known to be good; check them with `shoal versions`";
+            return Err(Fault::new(Kind::Conflict, detail).into());
+        }
+        message = format!("the sync of {} has carried out your decision", directory.display());
+    }
     print_result(&directory, &message, json)
+}
+
+/// Waits for the running sync to carry out a decision. Returns false if it ends or is offline.
+#[expect(clippy::disallowed_methods, reason = "the client waits in real time")]
+async fn is_carried_out(directory: &Path) -> bool {
+    while decision::is_pending(directory) {
+        let status = FolderStatus::read(directory);
+        let has_failed =
+            status.problem.is_some() && status.hold.is_none() && !status.is_partly_stopped();
+        if !status.is_running || status.activity == Activity::Offline || has_failed {
+            return !decision::is_pending(directory);
+        }
+        tokio::time::sleep(STOP_POLL_INTERVAL).await;
+    }
+    true
 }
 
 fn registered_path(directory: &Path) -> Result<PathBuf, Fault> {

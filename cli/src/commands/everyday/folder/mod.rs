@@ -32,8 +32,8 @@ pub(crate) async fn run(options: &Common, command: &FolderCommand) -> Result<(),
         FolderCommand::Pause(args) => control::pause(&args.directory, json).await,
         FolderCommand::Resume(args) => control::resume(&args.directory, json),
         FolderCommand::Rm(args) => control::remove(&args.directory, json).await,
-        FolderCommand::Confirm(args) => control::decide(args, Decision::Confirm, json),
-        FolderCommand::Merge(args) => control::decide(args, Decision::Merge, json),
+        FolderCommand::Confirm(args) => control::decide(args, Decision::Confirm, json).await,
+        FolderCommand::Merge(args) => control::decide(args, Decision::Merge, json).await,
         FolderCommand::Run => Ok(runner::run(json).await?),
     }
 }

@@ -55,7 +55,9 @@ pub(crate) enum Event {
     },
     Notice(Notice),
     RolledBack,
-    /// A file of an undone burst could not be brought back.
+    /// A local file keeps its name in a conflict, because the cluster has lost the other version.
+    ReplacesLost(String),
+    /// A file of an undone burst is still damaged, or may be outdated.
     NotRestored(Fault),
 }
 

@@ -8,21 +8,19 @@ use cli_plan::two_way::ignore::IgnoreRules;
 use cli_plan::two_way::late_edits::Origin;
 use cli_plan::two_way::ledger::{Flag, LocalIntent, Record, Staged, Withheld};
 use cli_plan::two_way::{FileAction, FileState, FileTask, Reason, Target, View};
-use cli_transfer::is_transient;
-use futures::stream::{self, StreamExt};
 use protocol_base::{Cid, Fault, Kind};
 
-use super::{Engine, Event};
+use super::Engine;
 use crate::local::NANOS_PER_SECOND;
 use crate::two_way::sides::{LocalEntry, LocalListing, LocalSide, RemoteSide};
 
 /// Edits this far from a burst are no part of it. It allows for a wrong clock.
 const BURST_GAP_NANOS: u64 = 15 * 60 * NANOS_PER_SECOND.unsigned_abs();
 
-type HeldFiles = BTreeMap<String, FileState>;
+pub(super) type HeldFiles = BTreeMap<String, FileState>;
 
 /// Returns the records that make a file on `side` follow the other side without a further question.
-fn overrule(path: &str, file: &FileState, side: Target) -> [Record; 2] {
+pub(super) fn overrule(path: &str, file: &FileState, side: Target) -> [Record; 2] {
     [
         Record::File(path.to_owned(), file.base_that_overrules(side)),
         Record::Approved(path.to_owned(), file.cid_towards(side)),
@@ -30,7 +28,7 @@ fn overrule(path: &str, file: &FileState, side: Target) -> [Record; 2] {
 }
 
 /// Returns the times that `start` reaches without a gap.
-fn span_around(start: i64, times: &BTreeSet<i64>) -> RangeInclusive<i64> {
+pub(super) fn span_around(start: i64, times: &BTreeSet<i64>) -> RangeInclusive<i64> {
     let extend =
         |end: i64, time: &i64| if end.abs_diff(*time) <= BURST_GAP_NANOS { *time } else { end };
     times.range(..start).rev().fold(start, extend)..=times.range(start..).fold(start, extend)
@@ -126,8 +124,8 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
 
     /// Marks the incoming edits that restore earlier content, which are no part of a burst.
     pub(super) async fn find_restored(&self, view: &mut View) -> Result<(), Fault> {
-        let backdated = view.backdated();
-        let mut unknown = backdated.clone();
+        let edits = view.possible_restores(&self.ledger.borrow());
+        let mut unknown = edits.clone();
         unknown.retain(|path, cid| self.restores.borrow().get(path).is_none_or(|it| it.0 != *cid));
         if !unknown.is_empty() {
             let found = Box::pin(self.remote.had_content(&unknown)).await?;
@@ -138,7 +136,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         }
         let restores = self.restores.borrow();
         let is_restored = |path: &String| restores.get(path).is_some_and(|it| it.1);
-        view.restored = backdated.into_keys().filter(is_restored).collect();
+        view.restored = edits.into_keys().filter(is_restored).collect();
         Ok(())
     }
 
@@ -210,6 +208,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                     .iter()
                     .filter(|(path, file)| file.belongs_to(reason) && path.starts_with(&folder));
                 records.extend(burst.map(|(path, _)| Record::Burst(path.clone(), None)));
+                records.push(Record::Hold(reason, None));
             }
         }
         self.commit(records)?;
@@ -229,100 +228,6 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             return Err(Fault::new(Kind::Conflict, "the remote folder has been replaced"));
         }
         Box::pin(self.examine(None, &|_| false)).await.map(drop)
-    }
-
-    /// Returns the bucket to its state before a burst. Returns the records that make the directory follow.
-    async fn undo(
-        &self,
-        reason: Reason,
-        target: Target,
-        folder: &str,
-        held: &HeldFiles,
-    ) -> Result<Vec<Record>, Fault> {
-        let mut burst = self.ledger.borrow().burst.clone();
-        burst.retain(|path, file| file.belongs_to(reason) && path.starts_with(folder));
-        // A watch that was stopped had no chance to forget its last edits.
-        let written = |path: &String| self.remote.listing().get(path).map(|object| object.written);
-        let times = held.values().filter_map(|file| match target {
-            Target::Local => file.remote.map(|object| object.written),
-            Target::Remote => file.local.map(|local| local.modified),
-        });
-        let sent = burst.keys().filter_map(written).collect();
-        let start = *span_around(times.min().unwrap_or(i64::MIN), &sent).start();
-        burst.retain(|path, file| file.is_gone || written(path).is_none_or(|time| time >= start));
-        let new_name = |path: &str| burst.get(path).and_then(|file| file.new_name());
-        // What someone has changed after the burst stays.
-        let is_latest = |path: &str| {
-            let synced = self.ledger.borrow().base(path).map(|base| base.remote_cid);
-            (target == Target::Local && held.contains_key(path))
-                || self.remote.listing().get(path).map(|object| object.cid) == synced
-        };
-        let mut records = Vec::new();
-        let mut earlier: BTreeMap<&str, Option<Cid>> = BTreeMap::new();
-        for (path, file) in held {
-            match target {
-                Target::Local => drop(earlier.insert(path, file.base.map(|base| base.remote_cid))),
-                Target::Remote => records.extend(overrule(path, file, Target::Local)),
-            }
-        }
-        if reason == Reason::Rewrites(target) {
-            earlier.extend(burst.values().filter_map(|file| Some((file.new_name()?, None))));
-        }
-        earlier.extend(burst.iter().map(|(path, it)| (path.as_str(), Some(it.before.remote_cid))));
-        // A new name may hold the only copy of a file, so it goes only after the old one is back.
-        for restores in [true, false] {
-            let steps = earlier.clone().into_iter().filter(|(_, cid)| cid.is_some() == restores);
-            let steps = stream::iter(steps).map(|(path, cid)| async move {
-                let renamed = new_name(path).filter(|it| is_latest(it));
-                let result = if is_latest(path) {
-                    Box::pin(self.revert(path, cid, renamed)).await
-                } else {
-                    Ok(())
-                };
-                (path, cid, result)
-            });
-            for (path, cid, result) in
-                steps.buffer_unordered(self.settings.jobs.slots).collect::<Vec<_>>().await
-            {
-                match (result, held.get(path).filter(|_| target == Target::Local)) {
-                    (Ok(()), _) => records.push(Record::Approved(path.to_owned(), cid)),
-                    (Err(fault), _) if is_transient(&fault) => return Err(fault),
-                    // The bucket keeps no history, but this computer still has the file.
-                    (Err(_), Some(file)) => records.extend(overrule(path, file, Target::Remote)),
-                    (Err(fault), None) => {
-                        earlier.remove(new_name(path).unwrap_or(path));
-                        self.agenda.borrow_mut().events.push(Event::NotRestored(fault));
-                    }
-                }
-            }
-        }
-        let agenda = self.agenda.borrow();
-        let folders = agenda
-            .kept_folders
-            .iter()
-            .filter(|(path, side)| *side == target && format!("{path}/").starts_with(folder));
-        records.extend(folders.map(|(path, _)| Record::Folder(path.clone(), false)));
-        Ok(records)
-    }
-
-    /// Gives an object its earlier content, or deletes it.
-    async fn revert(
-        &self,
-        path: &str,
-        earlier: Option<Cid>,
-        renamed: Option<&str>,
-    ) -> Result<(), Fault> {
-        let object = self.remote.listing().get(path).map(|object| **object);
-        match (earlier, object) {
-            _ if object.map(|object| object.cid) == earlier => Ok(()),
-            _ if self.remote.is_read_only() => Err(Fault::new(
-                Kind::Denied,
-                format!("cannot restore {path}: the share is read-only"),
-            )),
-            (Some(cid), _) => self.remote.restore(path, cid, renamed).await,
-            (None, Some(object)) => self.remote.delete(path, object.version).await,
-            (None, None) => Ok(()),
-        }
     }
 
     /// Takes the files that a held burst has already replaced out of the trash, so that they wait with

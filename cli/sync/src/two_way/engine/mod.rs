@@ -27,6 +27,7 @@ mod local_changes;
 mod observe;
 mod remote_changes;
 mod symlinks;
+mod undo;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -92,7 +93,7 @@ pub(super) struct Engine<L, R> {
     settings: EngineSettings,
     /// The CIDs of files that are not in the base yet, so that a retry does not read them again.
     hashes: RefCell<BTreeMap<String, (LocalFile, Cid)>>,
-    /// Whether the content of each backdated object was an earlier version, so that the engine asks once.
+    /// Whether the content of each incoming edit was an earlier version, so that the engine asks once.
     restores: RefCell<BTreeMap<String, (Cid, bool)>>,
     checkouts: RefCell<Checkouts>,
     /// Where recently discarded content is, in case another name needs it.

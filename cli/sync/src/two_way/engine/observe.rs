@@ -17,7 +17,7 @@ use cli_transfer::trash::STATE_DIRECTORY;
 use protocol_base::Fault;
 use protocol_base::fault_injection::Bug;
 
-use super::{Engine, IsUnsettled, Omission};
+use super::{Engine, Event, IsUnsettled, Omission};
 use crate::two_way::sides::{LocalEntry, LocalListing, LocalSide, RemoteSide, changed};
 
 /// The most hash results to hold at once.
@@ -53,6 +53,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             self.hash(&mut view, batch).await?;
         }
         Box::pin(self.confine_symlinks(&mut view)).await?;
+        Box::pin(self.find_lost_rivals(&mut view)).await?;
         self.compare(&mut view).await?;
         if !is_preliminary && self.has_flag(Flag::Merging) {
             self.find_outdated(&view).await?;
@@ -70,7 +71,8 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         let deleted_at = Box::pin(self.deletion_times(&view)).await?;
         let mut planned = self.plan(view, scope, &open, &deleted_at);
         let records = std::mem::take(&mut planned.records);
-        if planned.bursts.is_empty() && records.iter().all(|it| matches!(it, Record::Burst(..))) {
+        let is_note = |it: &Record| matches!(it, Record::Burst(..) | Record::BurstStart(_));
+        if planned.bursts.is_empty() && records.iter().all(is_note) {
             self.unsaved.replace(records);
         } else {
             self.commit(records)?;
@@ -457,6 +459,23 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                 }
                 Err(fault) => self.postpone(path, state, fault),
             }
+        }
+        Ok(())
+    }
+
+    async fn find_lost_rivals(&self, view: &mut View) -> Result<(), Fault> {
+        let rivals = view.rivals();
+        if rivals.is_empty() {
+            return Ok(());
+        }
+        let lost = self.remote.lost_among(&rivals).await?;
+        for path in rivals {
+            let Some(file) = view.files.get_mut(&path) else { continue };
+            file.is_remote_lost = file.remote.is_some_and(|it| lost.contains(&it.cid));
+            self.agenda
+                .borrow_mut()
+                .events
+                .extend(file.is_remote_lost.then_some(Event::ReplacesLost(path)));
         }
         Ok(())
     }

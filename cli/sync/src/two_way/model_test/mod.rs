@@ -6,6 +6,7 @@ mod days;
 mod folder_moves;
 mod late_edits;
 mod programs;
+mod ransomware;
 mod run;
 mod shares;
 mod sides;

@@ -15,7 +15,7 @@ use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 use protocol_base::Cid;
 
-use super::super::engine::{Engine, EngineSettings, Round};
+use super::super::engine::{Engine, EngineSettings, Event, Round};
 use super::sides::ModelSide;
 use super::world::{COMPUTERS, ModelFile, World, confines, is_within};
 
@@ -33,6 +33,8 @@ pub(super) enum Violation {
     Exposed,
     /// Work is at a path that follows from no move that someone made.
     Misplaced,
+    /// A recovery has left a file damaged or outdated, and has not said so.
+    WrongVersion,
     /// Only one computer was edited, yet the sync made a conflict copy there or undid a change.
     DisturbedOnlyWriter,
 }
@@ -78,6 +80,11 @@ async fn round(engine: Rc<Engine<ModelSide, ModelSide>>) -> bool {
     if let Some((reason, is_confirmed)) = answer {
         world.borrow_mut().trace.push(format!("user {index} confirms {reason:?}: {is_confirmed}"));
         drop(Box::pin(engine.decide(reason, is_confirmed)).await);
+        for event in std::mem::take(&mut engine.agenda.borrow_mut().events) {
+            if let Event::NotRestored(fault) = event {
+                world.borrow_mut().doubts.push(fault.detail);
+            }
+        }
     }
     if answer.is_some() || round != Round::Quiet {
         return true;
@@ -231,6 +238,7 @@ impl Run {
         if kind == "recovers the cluster" {
             world.objects = world.backup.clone();
             world.recoveries += 1;
+            world.changes.clear();
             world.delayed.clear();
         } else {
             computer.ledger = Ledger::default();

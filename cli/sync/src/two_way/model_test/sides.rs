@@ -17,7 +17,7 @@ use cli_transfer::scope::Scope;
 use protocol_base::{Cid, Codec, Fault, Kind};
 
 use super::super::sides::{
-    Continuity, Download, LocalEntry, LocalListing, LocalSide, Refreshed, RemoteListing,
+    Continuity, Download, LocalEntry, LocalListing, LocalSide, Refreshed, Remedies, RemoteListing,
     RemoteSide, Upload, changed,
 };
 use super::world::{Computer, Request, World, confines, is_within, object};
@@ -309,14 +309,14 @@ impl RemoteSide for ModelSide {
         Ok(self.world.borrow().recorded_rename(folder, version))
     }
 
+    async fn undo_plan(&self, folder: &str, damaged: &[&str]) -> Result<Remedies, Fault> {
+        self.connect().await?;
+        Ok(self.world.borrow().undo_plan(folder, damaged))
+    }
+
     async fn restore(&self, path: &str, cid: Cid, _: Option<&str>) -> Result<(), Fault> {
-        let found = self
-            .world
-            .borrow()
-            .history
-            .iter()
-            .rfind(|(key, it)| key == path && it.cid == cid)
-            .cloned();
+        let is_wanted = |(key, it): &&(String, RemoteObject)| key == path && it.cid == cid;
+        let found = self.world.borrow().history.iter().rfind(is_wanted).cloned();
         let (key, object) = found.ok_or_else(|| changed(path))?;
         let expected = self.listing.borrow().get(path).map(|it| it.version);
         self.send(Request::Write { key, expected, object: Some(object) }).await

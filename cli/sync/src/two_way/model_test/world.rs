@@ -10,6 +10,7 @@ use cli_plan::two_way::ignore::IgnoreRules;
 use cli_plan::two_way::late_edits::Origin;
 use cli_plan::two_way::ledger::Ledger;
 use protocol_base::{Cid, Codec, Fault, Kind, Prng};
+use protocol_metadata::metadata::trash::activity::Changes;
 
 use super::super::sides::{RemoteListing, STAGING, changed};
 use super::late_edits::Lineage;
@@ -121,7 +122,11 @@ pub(super) struct World {
     /// Whether requests arrive late, and states and clusters are lost.
     pub(super) has_disasters: bool,
     pub(super) names: [&'static str; 4],
+    /// The versions that the bucket retains.
     pub(super) history: Vec<(String, RemoteObject)>,
+    pub(super) changes: Changes,
+    /// The files that an undo has named as damaged or outdated.
+    pub(super) doubts: Vec<String>,
     pub(super) shares: Vec<Share>,
     pub(super) lineage: Lineage,
     /// Every state in which a program has left a group.
@@ -228,6 +233,8 @@ impl World {
             has_disasters: true,
             names: ["a", "b", "c", "d"],
             history: Vec::new(),
+            changes: Changes::new(),
+            doubts: Vec::new(),
             shares: Vec::new(),
             lineage: Lineage::default(),
             committed: BTreeSet::new(),
@@ -244,6 +251,11 @@ impl World {
     pub(super) fn next_number(&mut self) -> u64 {
         self.counter += 1;
         self.counter
+    }
+
+    /// Lets more time pass than ends a burst or a row of activity. A number stands for a millisecond.
+    pub(super) fn pause(&mut self) {
+        self.counter += 100_000;
     }
 
     pub(super) fn misfortune(&mut self, one_in: u64) -> bool {
@@ -408,6 +420,7 @@ impl World {
 
     /// Returns the version that the request has written.
     pub(super) fn apply(&mut self, actor: &str, request: Request) -> Result<u64, Fault> {
+        let mut departed = None;
         let (key, object) = match request {
             Request::Guarded { origin, target, request } => {
                 self.lineage.overtake();
@@ -431,7 +444,9 @@ impl World {
                 self.note_arrivals(&from, &to);
                 self.lineage.note_move(&from, &to, actor);
                 self.trace.push(format!("{actor} moves the object {from}"));
-                (to, Some(*self.objects.remove(&from).ok_or_else(|| changed(&from))?))
+                let object = *self.objects.remove(&from).ok_or_else(|| changed(&from))?;
+                departed = Some((from, object));
+                (to, Some(object))
             }
             Request::Write { key, .. } | Request::Move { to: key, .. } => {
                 return Err(changed(&key));
@@ -442,6 +457,11 @@ impl World {
             object.map(|it| (it.cid, it.modified, it.mode, it.seal))
         ));
         let version = self.next_number();
+        if let Some((from, old)) = departed {
+            self.note_change(actor, from, version, Some(old), None);
+        }
+        let old = self.objects.get(&key).map(|it| **it);
+        self.note_change(actor, key.clone(), version, old, object.map(|it| it.cid));
         self.uploaded.extend(object.map(|it| it.cid));
         self.history.extend(object.map(|it| (key.clone(), it)));
         self.lineage.note_write(&key, object.map(|it| it.cid), version);
@@ -455,7 +475,7 @@ impl World {
             self.violation = Some(Violation::Exposed);
             self.trace.push(format!("{key} is exposed"));
         }
-        let written = version.cast_signed();
+        let written = version.cast_signed() * 1_000_000;
         match object {
             Some(object) => {
                 self.objects.insert(key, Box::new(RemoteObject { version, written, ..object }))
