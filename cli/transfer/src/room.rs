@@ -1,7 +1,8 @@
 //! Keeps a sync from filling the local disk.
 //!
 //! Downloads leave a reserve free. A file leaves the trash early only after the cluster has shown a
-//! version with the same content, and has read each of its blocks.
+//! version with the same content, and has read each of its blocks. A one-way sync has nobody to ask, so
+//! it then gives up the oldest files too, except local edits and those of the newest mass change.
 #![expect(clippy::disallowed_methods, reason = "the client is not simulated")]
 
 use std::cell::{Cell, RefCell};
@@ -49,6 +50,8 @@ pub fn usable_bytes(directory: &Path) -> u64 {
 #[derive(Debug)]
 pub struct Room {
     root: PathBuf,
+    /// Whether the folders beside it are copies too, whose trash may make room.
+    has_neighbours: bool,
     /// The file and final size of each running download.
     claims: RefCell<BTreeMap<PathBuf, u64>>,
     trash: Mutex<TrashState>,
@@ -66,6 +69,10 @@ struct TrashState {
     paused_until: Option<Instant>,
     /// The files that must stay, and whether each was examined for a download that did not fit.
     kept: BTreeSet<(PathBuf, bool)>,
+    /// The files that an unattended sync may give up. The oldest is last.
+    expendable: Vec<TrashedFile>,
+    /// The bytes of the others, and when listing them again is worth its time.
+    spared: (u64, Option<Instant>),
 }
 
 /// Holds space for a download until it is dropped.
@@ -89,10 +96,15 @@ impl Room {
     pub fn new(root: &Path) -> Self {
         Self {
             root: root.to_owned(),
+            has_neighbours: false,
             claims: RefCell::default(),
             trash: Mutex::default(),
             has_trashed: Cell::default(),
         }
+    }
+
+    pub fn with_neighbours(self, has_neighbours: bool) -> Self {
+        Self { has_neighbours, ..self }
     }
 
     fn free_bytes(&self) -> u64 {
@@ -115,6 +127,68 @@ impl Room {
         self.require(endpoints, folder, unwritten_bytes(file, size)).await?;
         self.claims.borrow_mut().insert(file.to_owned(), size);
         Ok(Claim { room: self, file: file.to_owned() })
+    }
+
+    /// Like [`Self::claim`] for a download to `target`, and makes room at the cost of the oldest files.
+    /// It fails only if the files that it must spare are in the way.
+    pub async fn claim_unattended(
+        &self,
+        endpoints: &Endpoints,
+        folder: &Folder,
+        target: &Path,
+        size: u64,
+    ) -> Result<Claim<'_>, Fault> {
+        if !self.release_trash(endpoints, folder, size).await {
+            let spared = self.give_up_oldest(size).await?;
+            let usable = usable_bytes(&self.root);
+            if size > usable && size <= usable.saturating_add(spared) {
+                let detail = format!(
+                    "the disk has no room for {}, because {} keeps {} from a mass change or local edits, which may exist nowhere else; check the source for damage, and then delete what you do not need from there",
+                    bytes_text(size),
+                    Trash::new(&self.root).directory().display(),
+                    bytes_text(spared)
+                );
+                return Err(Fault::new(Kind::Full, detail));
+            }
+        }
+        // No file has this name, so the whole size stays claimed.
+        let file = target.join("download");
+        self.claims.borrow_mut().insert(file.clone(), size);
+        Ok(Claim { room: self, file })
+    }
+
+    /// Removes expendable files until `needed` bytes fit. Returns the bytes of the other files.
+    async fn give_up_oldest(&self, needed: u64) -> Result<u64, Fault> {
+        let mut state = self.trash.lock().await;
+        let start = Instant::now();
+        let bytes = |files: &[TrashedFile]| files.iter().map(|it| it.bytes).sum::<u64>();
+        if bytes(&state.expendable) < needed && state.spared.1 <= Some(start) {
+            let mut roots = vec![self.root.clone()];
+            if let Some(parent) = self.root.parent().filter(|_| self.has_neighbours) {
+                roots = fs::read_dir(parent)
+                    .into_iter()
+                    .flatten()
+                    .flatten()
+                    .map(|it| it.path())
+                    .collect();
+            }
+            let list = move || Ok(roots.iter().flat_map(|it| Trash::new(it).files()).collect());
+            let mut spared: Vec<TrashedFile> = blocking(list).await?;
+            state.expendable = spared.extract_if(.., |it| it.is_expendable).collect();
+            state.expendable.sort_by_key(|it| std::cmp::Reverse(it.time));
+            let pause = (spared.len() > KEPT_FILES_MAX).then(|| start + start.elapsed() * 10);
+            state.spared = (bytes(&spared), pause);
+        }
+        // The trash is not given up for a download that cannot fit anyway.
+        let can_fit = needed <= usable_bytes(&self.root).saturating_add(bytes(&state.expendable));
+        while can_fit
+            && needed > self.free_bytes()
+            && let Some(file) = state.expendable.pop()
+        {
+            // If it stays, the next file makes room instead.
+            drop(fs::remove_file(file.path));
+        }
+        Ok(state.spared.0)
     }
 
     /// Fails with [`Kind::Full`] unless `needed` more bytes can be made to fit.
@@ -146,7 +220,7 @@ impl Room {
     }
 
     /// Shrinks the trash before a download of `needed` bytes, and returns whether they fit.
-    pub async fn release_trash(&self, endpoints: &Endpoints, folder: &Folder, needed: u64) -> bool {
+    async fn release_trash(&self, endpoints: &Endpoints, folder: &Folder, needed: u64) -> bool {
         let mut state = self.trash.lock().await;
         let mut free = self.free_bytes();
         state.allowance = state.allowance.saturating_sub(needed);

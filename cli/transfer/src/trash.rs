@@ -2,6 +2,7 @@
 //!
 //! The trash consists of *batches*: directories named for the second in which they were filled.
 
+mod mass_change;
 mod retention;
 
 use std::fs::{self, File};
@@ -15,6 +16,7 @@ use cli_base::target::parents;
 use tempfile::NamedTempFile;
 use walkdir::WalkDir;
 
+use self::mass_change::Period;
 use self::retention::Batch;
 use super::{preserve, symlink};
 
@@ -108,6 +110,10 @@ pub(crate) struct TrashedFile {
     /// The path that it had in the folder.
     pub(crate) relative: String,
     pub(crate) bytes: u64,
+    /// The time of its batch.
+    pub(crate) time: Option<NaiveDateTime>,
+    /// Whether the size limit and a lack of space may remove it.
+    pub(crate) is_expendable: bool,
 }
 
 /// The trash of one synced folder. Its methods block.
@@ -138,19 +144,29 @@ impl Trash {
         self.place(relative, SYNCED_MARK, |target| platform::rename_new(file, target))
     }
 
+    /// Like [`Self::take`], but with a hard link, so that the file keeps its name too.
+    pub fn link(&self, file: &Path, relative: &str, is_synced: bool) -> io::Result<PathBuf> {
+        let mark = if is_synced { SYNCED_MARK } else { "" };
+        self.place(relative, mark, |target| fs::hard_link(file, target))
+    }
+
     /// Lists the files, newest batch first.
     pub(crate) fn files(&self) -> Vec<TrashedFile> {
         if !is_state_path(&self.root, STATE_DIRECTORY) {
             return Vec::new();
         }
         let trash = self.directory();
+        let mass_change = self.mass_change();
         let walk = WalkDir::new(&trash).follow_root_links(false);
         let entries = walk.sort_by(|first, second| second.file_name().cmp(first.file_name()));
         let describe = |entry: walkdir::DirEntry| {
             let metadata = entry.metadata().ok().filter(|it| it.is_file() && it.len() > 0)?;
             let key = platform::relative_key(entry.path().strip_prefix(&trash).ok()?);
-            let relative = key.split_once('/')?.1.to_owned();
-            Some(TrashedFile { path: entry.into_path(), relative, bytes: metadata.len() })
+            let (batch, relative) = key.split_once('/')?;
+            let is_expendable = is_expendable(Path::new(batch), mass_change.as_ref());
+            let (relative, bytes, time) =
+                (relative.to_owned(), metadata.len(), time_of(Path::new(batch)));
+            Some(TrashedFile { path: entry.into_path(), relative, bytes, time, is_expendable })
         };
         entries.into_iter().flatten().filter_map(describe).collect()
     }
@@ -214,7 +230,9 @@ impl Trash {
         }
         let now = Utc::now().naive_utc();
         let entries = fs::read_dir(&trash)?.flatten();
-        let batches = entries.filter_map(|entry| measure(entry.path(), now)).collect();
+        let mass_change = self.mass_change();
+        let batches =
+            entries.filter_map(|it| measure(it.path(), now, mass_change.as_ref())).collect();
         let mut outcome = Ok(());
         for batch in retention::expired(batches) {
             if let Err(error) = fs::remove_dir_all(batch.path)
@@ -227,17 +245,26 @@ impl Trash {
     }
 }
 
+fn time_of(batch: &Path) -> Option<NaiveDateTime> {
+    NaiveDateTime::parse_from_str(batch.file_stem()?.to_str()?, TIME_FORMAT).ok()
+}
+
+/// Whether a batch holds neither local edits nor the old files of the newest mass change.
+fn is_expendable(batch: &Path, mass_change: Option<&Period>) -> bool {
+    batch.extension().is_some_and(|it| it.to_string_lossy().starts_with(SYNCED_MARK))
+        && time_of(batch).is_some_and(|time| mass_change.is_none_or(|it| !it.contains(&time)))
+}
+
 /// Returns `None` unless `path` is a batch.
-fn measure(path: PathBuf, now: NaiveDateTime) -> Option<Batch> {
-    let time = NaiveDateTime::parse_from_str(path.file_stem()?.to_str()?, TIME_FORMAT).ok()?;
+fn measure(path: PathBuf, now: NaiveDateTime, mass_change: Option<&Period>) -> Option<Batch> {
+    let time = time_of(&path)?;
     if !is_directory(&path) {
         return None;
     }
     let entries = WalkDir::new(&path).into_iter().filter_map(|entry| entry.ok()?.metadata().ok());
     let sizes = entries.filter(fs::Metadata::is_file).map(|it| it.len());
-    let is_synced =
-        path.extension().is_some_and(|it| it.to_string_lossy().starts_with(SYNCED_MARK));
-    let bytes = if is_synced { sizes.fold(0, u64::saturating_add) } else { 0 };
+    let bytes =
+        if is_expendable(&path, mass_change) { sizes.fold(0, u64::saturating_add) } else { 0 };
     Some(Batch { path, age: (now - time).to_std().unwrap_or_default(), bytes })
 }
 
@@ -264,6 +291,33 @@ mod tests {
         for (number, path) in kept.iter().enumerate() {
             assert_eq!(fs::read_to_string(path).unwrap(), number.to_string());
         }
+    }
+
+    #[test]
+    fn only_the_newest_mass_change_is_spared_and_it_lasts_until_a_run_ends_it() {
+        let root = tempfile::tempdir().unwrap();
+        let (trash, file) = (Trash::new(root.path()), root.path().join("file"));
+        let state = create_state_directory(root.path()).unwrap();
+        fs::create_dir_all(trash.directory().join("2001-02-03T04-05-06Z.synced")).unwrap();
+        fs::write(trash.directory().join("2001-02-03T04-05-06Z.synced/old"), "old").unwrap();
+        fs::write(&file, "new").unwrap();
+        trash.link(&file, "new", true).unwrap();
+        let spared = || {
+            Vec::from_iter(
+                trash.files().into_iter().filter(|it| !it.is_expendable).map(|it| it.relative),
+            )
+        };
+        assert!(spared().is_empty());
+        fs::write(state.join("mass-change"), "2001-02-03T04-05-06Z\n").unwrap();
+        trash.begin_mass_change().unwrap();
+        assert_eq!(spared(), ["new", "old"]);
+        fs::write(state.join("mass-change"), "2001-02-03T04-05-06Z\n2001-02-03T04-05-07Z\n")
+            .unwrap();
+        assert_eq!(spared(), ["old"]);
+        trash.begin_mass_change().unwrap();
+        trash.take_synced(&file, "newest").unwrap();
+        trash.end_mass_change().unwrap();
+        assert!(spared().contains(&"newest".into()) && !spared().contains(&"old".into()));
     }
 
     #[test]

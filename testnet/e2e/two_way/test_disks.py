@@ -102,6 +102,28 @@ def full_disk(fixture: Fixture, file_system: str) -> None:
         exchange.finish()
 
 
+def test_nightly_copy_on_a_small_disk(fixture: Fixture) -> None:
+    """The trash makes room for ordinary changes, but keeps the only good files after a mass change."""
+    disk = Disk(fixture, fixture.scope.directory / "disk.img", "ext4", 32 * MIB)
+    computer, names = fixture.computer("laptop"), [f"file{number}" for number in range(16)]
+    fixture.cluster.shoal("bucket", "create", fixture.bucket, "--keep-versions=1", "--keep-deleted=default")
+    computer.folder, expected = disk.path / "copy", {}
+
+    def night(changed: list[str], seed: str, status: int = 0) -> dict[str, bytes]:
+        files = {name: random_bytes(seed + name, MIB) for name in changed}
+        for name, content in files.items():
+            fixture.put(name, content)
+        computer.shoal("sync", "--delete", computer.remote, computer.folder, status=status)
+        return files
+
+    for number, changed in enumerate([names, *[names[:4]] * 5]):
+        expected |= night(changed, f"night {number}")
+        computer.assert_files(expected)
+    for _ in range(2):
+        night(names, "encrypted", status=5)
+        assert all(content in {computer.read(name), *computer.trashed(name)} for name, content in expected.items())
+
+
 def test_unmounted_disk(fixture: Fixture) -> None:
     disk = Disk(fixture, fixture.scope.directory / "disk.img", "ext4")
     laptop = fixture.computer("laptop")

@@ -120,7 +120,7 @@ async fn list<'a>(
             let lost = if folder.is_foreign() {
                 BTreeMap::new()
             } else {
-                unreadable::in_folder(side).await?
+                unreadable::in_folder(side).await?.sizes
             };
             for (key, file) in folder.list(endpoints, filter).await?.unwrap_or_default() {
                 entries.extend(parents(&key).map(|path| (format!("{path}/"), Entry::Folder)));

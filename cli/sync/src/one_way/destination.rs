@@ -45,12 +45,12 @@ pub(crate) async fn list<S, D>(
     });
     if is_full {
         // A failed listing explains more than a failed check, so its error goes first.
-        let check = async { Ok(Box::pin(unreadable::in_folder(side)).await) };
+        let check = async { Ok(Box::pin(unreadable::in_folder(side)).await.map(|it| it.sizes)) };
         let ((destination, source), lost) = tokio::try_join!(both, check)?;
         return Ok(Listings { source, destination, lost: lost? });
     }
     let (destination, source) = both.await?;
     let keys: Vec<&str> = destination.keys().map(String::as_str).collect();
-    let lost = Box::pin(unreadable::among(side, &keys, options.jobs.slots)).await?;
+    let lost = Box::pin(unreadable::among(side, &keys, options.jobs.slots)).await?.sizes;
     Ok(Listings { source, destination, lost })
 }

@@ -39,6 +39,11 @@ pub(crate) trait Transport {
         Ok(BTreeSet::new())
     }
 
+    /// Announces that the run is about to replace or delete a large part of the destination.
+    fn begin_mass_change(&self) -> Result<(), Fault> {
+        Ok(())
+    }
+
     /// Whether a partial pass syncs the paths below those in its scope too.
     fn includes_descendants(&self) -> bool {
         true
@@ -122,6 +127,7 @@ impl<T: Transport> Execution<'_, T> {
     }
 
     async fn inspect(&self, state: &mut SyncState<'_>, indexes: &[usize]) -> Result<(), Fault> {
+        self.lineage.check_destination(state).await?;
         let mut lost = BTreeMap::new();
         // The check lists the folder, which the recipient of a single file may not do. No other
         // local file is overwritten then, and a failed download leaves the old copy.
@@ -137,9 +143,13 @@ impl<T: Transport> Execution<'_, T> {
             keys.extend(in_other_passes.iter().flatten().map(String::as_str));
             keys.sort_unstable();
             keys.dedup();
-            lost = unreadable::among(source, &keys, self.options.jobs.slots).await?;
+            lost = unreadable::among(source, &keys, self.options.jobs.slots).await?.sizes;
         }
-        state.inspection = Some(Inspection { lost, doubt: self.lineage.inspect(state).await? });
+        let doubt = self.lineage.inspect(state).await?;
+        state.inspection = Some(Inspection { lost, doubt });
+        if (doubt.is_none() || state.trust_source) && state.is_mass_change() {
+            self.transport.begin_mass_change()?;
+        }
         Ok(())
     }
 

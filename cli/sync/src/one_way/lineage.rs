@@ -10,7 +10,7 @@ use std::{fmt, fs, io};
 
 use cli_plan::one_way::{Doubt, PathState, SyncState};
 use cli_transfer::cache;
-use protocol_base::Fault;
+use protocol_base::{Fault, Kind};
 use serde::{Deserialize, Serialize};
 
 use super::SyncOptions;
@@ -82,6 +82,29 @@ impl<'a> Lineage<'a> {
         self.required_identity.is_some()
             || self.known_bucket.is_some()
             || load(self.source, self.destination).bucket.is_some()
+    }
+
+    /// Fails if the first sync of these sides would delete from a destination that may be someone else's.
+    /// It then copies nothing either, or the next run would find files in common.
+    pub(crate) async fn check_destination(&self, state: &SyncState<'_>) -> Result<(), Fault> {
+        if state.trust_source || self.options.scope().is_some() || !state.deletes_from_stranger() {
+            return Ok(());
+        }
+        let is_known = match (self.source, self.destination.side()) {
+            (Place::Local(_), Some(side)) => {
+                self.known_bucket.is_some() && side.bucket_created().await? == self.known_bucket
+            }
+            _ => self.has_record(),
+        };
+        if is_known {
+            return Ok(());
+        }
+        let Self { source, destination, .. } = self;
+        let detail = format!(
+            "nothing was changed: {destination} has no file in common with {source}, so --delete would remove all that it has now; {}",
+            self.options.remedy()
+        );
+        Err(Fault::new(Kind::Conflict, detail))
     }
 
     /// Whether [`Self::inspect`] recorded the source as the one to expect from now on.

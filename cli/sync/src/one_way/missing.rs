@@ -24,7 +24,7 @@ enum Suspicion<'a> {
 /// system can be mounted or unmounted in between.
 #[derive(Debug)]
 pub(crate) struct SourceCheck {
-    baseline: Baseline,
+    pub(crate) baseline: Baseline,
     before: Layout,
 }
 

@@ -13,7 +13,7 @@ const BYTES_MAX: u64 = 10 << 30;
 pub(super) struct Batch {
     pub(super) path: PathBuf,
     pub(super) age: Duration,
-    /// Zero for a batch of local edits.
+    /// Zero for a batch of local edits, or of the newest mass change.
     pub(super) bytes: u64,
 }
 

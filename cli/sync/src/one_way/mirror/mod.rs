@@ -4,7 +4,7 @@
 //! write and deletion is conditional on the version that was read. Deletions come last, so a renamed
 //! object can reuse the blocks of its old name.
 
-mod blocks;
+pub(super) mod blocks;
 mod object;
 mod side;
 

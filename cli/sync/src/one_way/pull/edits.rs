@@ -1,14 +1,14 @@
-//! Puts in the local trash what a one-way download deletes, and the edits that it replaces.
+//! Puts in the local trash whatever a one-way download deletes or replaces.
 
-use std::fs::{self, Metadata};
+use std::fs;
 use std::io::ErrorKind;
 use std::path::PathBuf;
 
 use cli_base::failure::io_fault;
 use cli_base::platform::FileFacts;
 use cli_transfer::download::partial::{PartialFile, existing};
+use cli_transfer::preserve;
 use cli_transfer::trash::{STATE_DIRECTORY, Trash};
-use cli_transfer::{FILE_ATTEMPTS_MAX, preserve};
 use protocol_api::FileAttributes;
 use protocol_base::{Fault, Kind};
 
@@ -28,40 +28,20 @@ pub(super) struct EditCheck {
 }
 
 impl EditCheck {
-    /// Copies the file to the trash if it was edited, and returns the warning to print. Blocks.
-    pub(super) fn run(&self) -> Result<Option<String>, Fault> {
-        let path = self.root.join(&self.relative);
-        if path.is_symlink() {
-            let is_synced = self.record.is_some_and(|record| record.matches_symlink(&path));
-            return if is_synced { Ok(None) } else { self.discard() };
+    /// Puts a file that is about to be replaced in the trash, and returns the warning to print. Blocks.
+    pub(super) fn keep(&self) -> Result<Option<String>, Fault> {
+        if existing(&self.root.join(&self.relative))?.is_none_or(|found| found.is_dir()) {
+            return Ok(None);
         }
-        let trash = Trash::new(&self.root);
-        let mut warning = None;
-        for _ in 0..FILE_ATTEMPTS_MAX {
-            let Some(before) = existing(&path)?.filter(Metadata::is_file) else {
-                return Ok(warning);
-            };
-            let before = Stamp::of(&before);
-            if !self.record.is_some_and(|record| record.matches(&path, before)) {
-                self.check_trash()?;
-                if self.dry_run {
-                    return Ok(Some(self.warning("would be kept in", trash.directory())));
-                }
-                let kept = trash
-                    .keep_copy(&path, &self.relative)
-                    .map_err(|error| io_fault("cannot keep a copy of", &path, &error))?;
-                warning = Some(self.warning("is kept at", kept));
-            }
-            // The user may have saved the file while it was hashed or copied.
-            if before.is_current(&path) {
-                return Ok(warning);
-            }
-        }
-        Err(self.refusal("it keeps changing; close it and run the command again"))
+        self.trash(true)
     }
 
     /// Moves the file or symlink to the trash. Returns a warning if it was edited after a sync. Blocks.
     pub(super) fn discard(&self) -> Result<Option<String>, Fault> {
+        self.trash(false)
+    }
+
+    fn trash(&self, is_replaced: bool) -> Result<Option<String>, Fault> {
         let (path, trash) = (self.root.join(&self.relative), Trash::new(&self.root));
         self.check_trash()?;
         let stamp = Stamp::at(&path);
@@ -71,12 +51,15 @@ impl EditCheck {
             }
             Some(_) | None => record.matches_symlink(&path),
         });
-        let is_edited = self.record.is_some() && !is_synced;
+        let is_edited = (is_replaced || self.record.is_some()) && !is_synced;
         if self.dry_run {
             return Ok(is_edited.then(|| self.warning("would be kept in", trash.directory())));
         }
         let take = if is_synced { Trash::take_synced } else { Trash::take };
-        let kept = match take(&trash, &path, &self.relative) {
+        // A second name leaves no moment without the file, but exFAT and some others have none.
+        let linked =
+            is_replaced.then(|| trash.link(&path, &self.relative, is_synced).ok()).flatten();
+        let kept = match linked.map_or_else(|| take(&trash, &path, &self.relative), Ok) {
             Err(error) if error.kind() == ErrorKind::CrossesDevices => trash
                 .keep_copy(&path, &self.relative)
                 .and_then(|kept| fs::remove_file(&path).map(|()| kept)),
@@ -91,7 +74,7 @@ impl EditCheck {
             return Ok(());
         }
         Err(self.refusal(&format!(
-            "the trash needs the name {STATE_DIRECTORY}, which the source uses; move the file away"
+            "the trash needs the name {STATE_DIRECTORY}, which the source uses; add --exclude /{STATE_DIRECTORY} and move that directory away"
         )))
     }
 

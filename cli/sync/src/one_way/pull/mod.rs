@@ -8,7 +8,7 @@ mod folders;
 mod listing;
 mod symlinks;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::ErrorKind;
@@ -29,7 +29,7 @@ use cli_transfer::room::Room;
 use cli_transfer::scan::{EntryKind, Role, Scan};
 use cli_transfer::symlink::Signer;
 use cli_transfer::trash::{STATE_DIRECTORY, Trash, is_state_path};
-use cli_transfer::{blocking, preserve};
+use cli_transfer::{blocking, is_transient, preserve};
 use protocol_api::FileAttributes;
 use protocol_base::dag::ByteRange;
 use protocol_base::limits::CHUNK_BYTES;
@@ -46,7 +46,7 @@ use super::{SyncContext, SyncOptions, compare, scoped_listing};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum PullMode {
-    /// `sync`, which keeps a copy of local edits.
+    /// `sync`, which puts what it replaces in the trash.
     Sync,
     /// `download -r`, which replaces files only on request, and then keeps no copy.
     Download { replace: bool },
@@ -169,7 +169,8 @@ async fn pull(
         local: &local,
         progress,
         removed: RefCell::default(),
-        room: Room::new(directory),
+        room: Room::new(directory).with_neighbours(lineage.required_identity.is_some()),
+        is_unfinished: Cell::new(false),
         ledger,
         signer: OnceCell::new(),
         is_archive: lineage.required_identity.is_some(),
@@ -177,6 +178,9 @@ async fn pull(
     };
     puller.open_folders();
     Execution { transport: &puller, options, lineage }.run(&mut state).await?;
+    if !puller.is_unfinished.get() && !report.is_stopped() {
+        puller.mark_trash(Trash::end_mass_change)?;
+    }
     report_case_collisions(sync, &remote);
     note_unrestored_times(sync, &remote, &state.paths);
     let is_refused =
@@ -239,6 +243,8 @@ struct Puller<'a> {
     /// Paths that a dry run would have deleted by now.
     removed: RefCell<BTreeSet<String>>,
     room: Room,
+    /// Whether a download has failed for a reason that may pass, such as a full disk.
+    is_unfinished: Cell<bool>,
     ledger: &'a Ledger<'a>,
     renames: Renames<'a>,
     signer: OnceCell<Signer>,
@@ -287,6 +293,8 @@ impl Transport for Puller<'_> {
                 false => self.download(relative, replace).await,
             };
             self.sync.retrying(download).await.map_err(|fault| {
+                self.is_unfinished
+                    .update(|it| it || fault.kind == Kind::Full || is_transient(&fault));
                 Fault::new(fault.kind, format!("{folder}{relative}: {}", fault.detail))
             })?;
         } else if replace {
@@ -334,6 +342,10 @@ impl Transport for Puller<'_> {
         Ok(())
     }
 
+    fn begin_mass_change(&self) -> Result<(), Fault> {
+        self.mark_trash(Trash::begin_mass_change)
+    }
+
     fn report_uncopyable(&self, path: &str, why: Uncopyable) {
         let SyncContext { folder, options, .. } = self.sync;
         if why == Uncopyable::CustomerKey {
@@ -355,6 +367,14 @@ impl Puller<'_> {
         self.mode == PullMode::Sync && is_state_path(self.sync.directory, relative)
     }
 
+    fn mark_trash(&self, mark: fn(&Trash) -> std::io::Result<()>) -> Result<(), Fault> {
+        if self.mode != PullMode::Sync || self.sync.options.dry_run {
+            return Ok(());
+        }
+        let trash = Trash::new(self.sync.directory);
+        mark(&trash).map_err(|error| io_fault("cannot write to", &trash.directory(), &error))
+    }
+
     fn edit_check(&self, relative: &str) -> EditCheck {
         EditCheck {
             root: self.sync.directory.to_owned(),
@@ -368,7 +388,7 @@ impl Puller<'_> {
 
     async fn keep_edits(&self, relative: &str) -> Result<(), Fault> {
         let check = self.edit_check(relative);
-        if let Some(warning) = blocking(move || check.run()).await? {
+        if let Some(warning) = blocking(move || check.keep()).await? {
             self.sync.options.report.warn(&warning);
         }
         Ok(())
@@ -454,9 +474,12 @@ impl Puller<'_> {
         let SyncContext { endpoints, directory, folder, .. } = self.sync;
         let remote = &self.remote[relative];
         let name = folder.listed_name(relative);
-        if self.mode == PullMode::Sync {
-            Box::pin(self.room.release_trash(endpoints, folder, remote.size)).await;
-        }
+        let target = directory.join(relative);
+        let room = self.room.claim_unattended(endpoints, folder, &target, remote.size);
+        let _claim = match self.mode {
+            PullMode::Sync => Some(Box::pin(room).await?),
+            PullMode::Download { .. } => None,
+        };
         let origin = remote.origin(&name);
         let fetch = Fetch {
             endpoints,
@@ -470,12 +493,12 @@ impl Puller<'_> {
         let old_name = || self.renames.closest(Likeness::Size(remote.size), relative);
         let similar = if replace { Some(relative) } else { old_name() };
         let seed = similar.map(|path| directory.join(path));
-        let (part, _) = fetch.stage(&directory.join(relative), attributes, seed.as_deref()).await?;
+        let (part, _) = fetch.stage(&target, attributes, seed.as_deref()).await?;
         let check = (replace && self.mode == PullMode::Sync).then(|| self.edit_check(relative));
         let finish = move || {
             let mut warning = None;
             let keep_edit =
-                || check.map_or(Ok(None), |check| check.run()).map(|text| warning = text);
+                || check.map_or(Ok(None), |check| check.keep()).map(|text| warning = text);
             let committed = edits::commit(part, replace, attributes.exact(), keep_edit);
             Ok((warning, committed))
         };

@@ -96,7 +96,8 @@ pub(crate) async fn run(
         options.request_rescan();
     }
     let destination = Place::Remote { side: sync.side(), cluster: None };
-    let lineage = &Lineage::new(Place::Local(directory), destination, options);
+    let lineage = &mut Lineage::new(Place::Local(directory), destination, options);
+    lineage.known_bucket.clone_from(&pusher.check.baseline.bucket_created);
     // An interrupted run must not leave the files of a private folder without its mode.
     Box::pin(folders::create(sync, uploader, &local, &remote)).await;
     Execution { transport: &pusher, options, lineage }.run(&mut state).await?;
