@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 use std::time::Duration;
 
+use clap::builder::{OsStringValueParser, TypedValueParser as _};
 use clap::{ArgGroup, Args, Subcommand};
 use cli_base::value::{Limit, byte_limit, bytes, count_limit, duration, identifier};
 use protocol_base::erasure::StorageClass;
@@ -12,6 +13,7 @@ use protocol_metadata::metadata::address::parse_base_url;
 
 use super::access::AccountCommand;
 use super::bucket_settings::SettingCommand;
+use super::sync::Location;
 
 /// The shortest and longest lease of a lock. A shorter one would not survive a leader election,
 /// which takes a second or two. A longer one would let a crashed holder block the lock for too
@@ -569,4 +571,20 @@ pub(crate) enum CatalogCommand {
     /// List known clusters with the size and age of their catalogs
     #[command(after_help = "Example: shoal catalog clusters --json")]
     Clusters,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Fsck {
+    /// Check only this bucket [default: all buckets and pins]
+    #[arg(value_name = "BUCKET", value_parser = identifier)]
+    pub(crate) bucket: Option<String>,
+    /// Supply lost content from a copy: a local directory or shoal://REMOTE
+    #[arg(long, value_name = "SOURCE", value_parser = OsStringValueParser::new().try_map(Location::parse_source))]
+    pub(crate) repair_from: Option<Location>,
+    /// Profile for a remote SOURCE, if that is in another cluster
+    #[arg(long, value_name = "NAME", requires = "repair_from")]
+    pub(crate) from_profile: Option<String>,
+    /// Permanently remove the lost versions and pins. First bring back every peer and disk that survived
+    #[arg(long, conflicts_with = "repair_from")]
+    pub(crate) delete_lost: bool,
 }

@@ -34,9 +34,9 @@ pub(crate) use access::{
     AccountCommand, AuditArgs, GrantArgs, GroupCommand, Members, SessionCommand,
 };
 pub(crate) use admin::{
-    BucketCommand, BucketSettings, CaArgs, CatalogCommand, ClusterCommand, Invite, JobSelection,
-    KeyCommand, Lock, PeerChange, QueueCommand, RepairCommand, ReplaceArgs, ScrubCommand, Top,
-    UserCommand,
+    BucketCommand, BucketSettings, CaArgs, CatalogCommand, ClusterCommand, Fsck, Invite,
+    JobSelection, KeyCommand, Lock, PeerChange, QueueCommand, RepairCommand, ReplaceArgs,
+    ScrubCommand, Top, UserCommand,
 };
 pub(crate) use car::CarCommand;
 pub(crate) use object::{
@@ -464,15 +464,10 @@ pub(crate) enum Command {
     #[command(after_help = "Example: shoal fsck home-admin\n\n\
                       Looks for the blocks of every object version and pin on every member. Needs an administrator's \
                       token. The exit status is 7 if data is lost, 6 if data may be on offline peers only, and 0 if \
-                      everything is readable. Use `shoal scrub` to verify the stored bytes.")]
-    Fsck {
-        /// Check only this bucket [default: all buckets and pins]
-        #[arg(value_name = "BUCKET", value_parser = value::identifier)]
-        bucket: Option<String>,
-        /// Permanently remove the lost versions and pins. First bring back every peer and disk that survived
-        #[arg(long)]
-        delete_lost: bool,
-    },
+                      everything is readable. Use `shoal scrub` to verify the stored bytes.\n\n\
+                      --repair-from first sends the lost blocks that a copy has, whatever its files are called there. It \
+                      changes no name, version or share, and lists the copy's files whose content the cluster does not have.")]
+    Fsck(Fsck),
     /// Start garbage collection on every peer
     #[command(after_help = "Example: shoal gc\n\n\
                       Peers also collect garbage automatically. Deleted objects remain restorable until their \

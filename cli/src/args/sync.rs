@@ -120,7 +120,7 @@ pub(crate) enum Location {
 
 impl Location {
     /// Also takes `NAME:BUCKET` and `CID/PATH` without the scheme, unless that is an existing local path.
-    fn parse_source(argument: OsString) -> Result<Self, String> {
+    pub(super) fn parse_source(argument: OsString) -> Result<Self, String> {
         let is_absent = Path::new(&argument).try_exists().is_ok_and(|exists| !exists);
         match argument.to_str().and_then(|text| text.parse().ok()) {
             Some(path) if is_absent && paths::is_foreign(&path) => Ok(Self::Remote(path)),

@@ -123,9 +123,7 @@ async fn remote(paths: &Resolver<'_>, command: &Command, json: bool) -> Result<(
         Command::Top(args) => top::run(endpoints, args, json).await,
         Command::Doctor { strict } => doctor::run(endpoints, *strict, json).await,
         Command::Unreadable(args) => unreadable::run(paths, args, json).await,
-        Command::Fsck { bucket, delete_lost } => {
-            fsck::run(endpoints, bucket.as_deref(), *delete_lost, json).await
-        }
+        Command::Fsck(args) => Box::pin(fsck::run(endpoints, args, json)).await,
         Command::Repair(subcommand) => repair::run(endpoints, subcommand, json).await,
         Command::Scrub(subcommand) => repair::scrub(endpoints, subcommand, json).await,
         Command::Gc { pause: false, resume: false, .. } => repair::collect(endpoints, json).await,

@@ -142,7 +142,7 @@ groups:
           severity: critical
         annotations:
           summary: Cluster {{ $labels.cluster }} has objects with lost blocks
-          description: Run `shoal fsck` to list them, then upload them again or delete them.
+          description: Run `shoal fsck` to list them, then repair them from a copy or delete them.
 
       - alert: ShoalCertificateOverdue
         expr: shoal_tls_overdue_time_seconds{job="shoal"} <= time() unless shoal_tls_expiry_time_seconds{job="shoal"} <= time()

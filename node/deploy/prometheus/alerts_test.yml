@@ -343,7 +343,7 @@ tests:
           - exp_labels: { severity: critical, cluster: a }
             exp_annotations:
               summary: Cluster a has objects with lost blocks
-              description: Run `shoal fsck` to list them, then upload them again or delete them.
+              description: Run `shoal fsck` to list them, then repair them from a copy or delete them.
       - { eval_time: 7m, alertname: ShoalDataLoss, exp_alerts: [] }
 
   - name: a certificate is overdue after 2 minutes and expires after 10, and scrapes fail until its renewal

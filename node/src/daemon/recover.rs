@@ -51,8 +51,8 @@ Recovered. Next:
      data directory, or is newer than the recovered metadata.
   2. For each other survivor, run `shoal cluster invite`, then start it with --rejoin TICKET.
      Replace each lost peer in the same way, with --join TICKET. It adopts surviving blocks disks.
-  3. Run `shoal fsck` to list the objects that lost blocks. Upload them again, and remove the
-     rest for good with `shoal fsck --delete-lost`.
+  3. Run `shoal fsck` to list the objects that lost blocks. Before any sync resumes, repair them
+     with `shoal fsck --repair-from COPY`. Remove the rest for good with `shoal fsck --delete-lost`.
   4. Run `shoal gc --resume` once you no longer need blocks that the metadata does not refer to.
      It refuses if a blocks disk has newer names, and `shoal doctor` then says how to get them back.
   5. Unless this is a drill, run `shoal cluster config --hold-deliveries false`.";

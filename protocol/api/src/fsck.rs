@@ -46,6 +46,19 @@ pub struct FsckProblem {
     pub under_replicated_blocks: u64,
 }
 
+/// An object version or a pin, whatever its condition.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct FsckContent {
+    /// Root CID.
+    pub cid: String,
+    /// Size in bytes.
+    pub size: u64,
+    /// Object key; null for a pin.
+    pub key: Option<String>,
+    /// The `mtime` in its user metadata, if it has one.
+    pub mtime: Option<String>,
+}
+
 /// One page of a check. Response to `GET fsck`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct FsckPage {
@@ -53,6 +66,9 @@ pub struct FsckPage {
     pub problems: Vec<FsckProblem>,
     /// Object versions and pins checked for this page.
     pub checked: u64,
+    /// Every checked entry, if the request has `contents=true`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub contents: Option<Vec<FsckContent>>,
     /// Names of the members that did not respond.
     pub unreachable_peers: Vec<String>,
     /// Pass as `after` to continue; null at the end.

@@ -113,7 +113,7 @@ pub use friend::{
     AddFriend, AddedFriend, Audience, Connectivity, Exposure, FriendInfo, FriendList, FriendTicket,
     InviteFriend, LinkRecord, NameLookup, Reach, RenameFriend,
 };
-pub use fsck::{FsckPage, FsckProblem, FsckState, RepairReport};
+pub use fsck::{FsckContent, FsckPage, FsckProblem, FsckState, RepairReport};
 pub use handover::{GivenShare, GivenShares, Handover, HandoverRequest};
 pub use health::{Health, HealthState, clock_error, quorum_error};
 pub use holders::{FileHolder, FileHolders};

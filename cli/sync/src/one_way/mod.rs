@@ -19,6 +19,7 @@ mod missing;
 mod pass;
 pub mod pull;
 mod push;
+pub mod repair;
 mod route;
 mod scoped_listing;
 

@@ -149,6 +149,13 @@ impl Source {
         Ok(source.with_entry(symlink::MARK_ENTRY, Some(mark)))
     }
 
+    /// Opens a file, or the target of a symlink as its content. It suits no upload of an object.
+    pub fn content_of(path: &Path) -> Result<Self, Fault> {
+        let Ok(target) = symlink::local_target(path) else { return Self::file(path) };
+        let metadata = path.symlink_metadata().map_err(|it| io_fault("cannot read", path, &it))?;
+        Ok(Self::of_bytes(path, &metadata, target.into(), "application/octet-stream"))
+    }
+
     /// Describes a directory, whose object is an empty marker.
     pub fn folder(path: &Path) -> Result<Self, Fault> {
         let metadata = path.metadata().map_err(|error| io_fault("cannot read", path, &error))?;
@@ -333,7 +340,7 @@ impl Source {
     }
 
     /// Hashes the input on a blocking thread.
-    pub(crate) async fn hash(&self, chunker: Chunker) -> Result<Root, Fault> {
+    pub async fn hash(&self, chunker: Chunker) -> Result<Root, Fault> {
         let source = self.clone();
         blocking(move || source.root_with(chunker)).await
     }

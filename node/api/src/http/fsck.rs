@@ -18,7 +18,8 @@ use crate::common::problem::Failure;
 /// Repeat the request with `after` until `next` is null. With `bucket`, pins are not checked.
 /// Deleted objects are skipped. Requires an administrator.
 #[utoipa::path(get, path = "/api/v1/fsck",
-    params(("bucket" = Option<String>, Query), ("after" = Option<String>, Query), ("limit" = Option<usize>, Query)),
+    params(("bucket" = Option<String>, Query), ("after" = Option<String>, Query), ("limit" = Option<usize>, Query),
+        ("contents" = Option<bool>, Query, description = "Also list every checked entry")),
     responses((status = 200, body = api::FsckPage), (status = 404, body = api::Problem)))]
 pub(super) async fn check(
     State(api): State<Arc<Api>>,
@@ -30,5 +31,7 @@ pub(super) async fn check(
     let bucket =
         params.take("bucket")?.map(|name| named(BucketName::try_from(name))).transpose()?;
     let after = params.parse("after", "the \"next\" value of the previous page")?;
-    Ok(Json(api.node.fsck(bucket, after, limit_of(&mut params)?).await?))
+    let lists_contents = params.flag("contents")?.unwrap_or(false);
+    let page = api.node.fsck(bucket, after, limit_of(&mut params)?).await?;
+    Ok(Json(api::FsckPage { contents: page.contents.filter(|_| lists_contents), ..page }))
 }

@@ -233,8 +233,8 @@ async fn diagnose<E: Env>(context: &ObjectContext<E>, root: Root, block: Cid) ->
         lost.record(cid, block);
     }
     let detail = format!(
-        "data loss: no member has an intact replica of block {block}; upload the file again, and \
-         run `shoal fsck` to list the affected objects"
+        "data loss: no member has an intact replica of block {block}; `shoal fsck` lists the \
+         affected objects, and its --repair-from takes them from a copy"
     );
     Some(Fault::new(Kind::Corrupt, detail))
 }

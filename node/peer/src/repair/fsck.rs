@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
-use protocol_api::{FsckPage, FsckProblem, FsckState};
+use protocol_api::{FsckContent, FsckPage, FsckProblem, FsckState};
 use protocol_base::limits::LIST_ROWS_MAX;
 use protocol_base::{Cid, Fault, Kind};
 use protocol_blocks::repair::ContentRoots;
 use protocol_metadata::metadata::query::{self, ContentCursor, ContentName, NamedContent};
-use protocol_metadata::metadata::{BucketName, Source};
+use protocol_metadata::metadata::s3::Attributes;
+use protocol_metadata::metadata::{BucketName, Source, SourceError, s3};
 
 use super::healed::survey_and_reference;
 use super::survey::{DagFindings, Survey};
@@ -42,9 +43,11 @@ pub(crate) async fn fsck<E: Env>(
         let roots = page.entries.iter().map(|entry| query::roots_of(state, entry));
         let roots = roots.collect::<Result<Vec<_>, _>>()?;
         let copies = query::topologies(state)?.first().map_or(1, |latest| latest.copies().get());
-        Ok(Ok((page, roots, copies)))
+        let attributes = page.entries.iter().map(|entry| attributes_of(state, entry));
+        let attributes = attributes.collect::<Result<Vec<_>, _>>()?;
+        Ok(Ok((page, roots, attributes, copies)))
     };
-    let (page, roots, copies) = context.meta.read(Freshness::Latest, read).await??;
+    let (page, roots, attributes, copies) = context.meta.read(Freshness::Latest, read).await??;
     let uploads: Vec<_> = page.entries.iter().map(|entry| entry.upload).collect();
     let survey = Box::pin(survey_and_reference(context, &uploads, &roots, copies)).await?;
 
@@ -56,7 +59,14 @@ pub(crate) async fn fsck<E: Env>(
     let exists = context.meta.read(Freshness::Latest, read).await?;
 
     let mut problems = Vec::new();
-    for ((entry, findings), exists) in page.entries.into_iter().zip(survey.findings).zip(exists) {
+    let mut contents = Vec::new();
+    let entries = page.entries.into_iter().zip(attributes);
+    for (((entry, attributes), mut findings), exists) in entries.zip(survey.findings).zip(exists) {
+        contents.push(content(&entry, &attributes));
+        // Only content with a customer key needs its part list to be read.
+        if findings.lost_block.is_none() && attributes.sealed_key().is_none() {
+            findings.lost = 0;
+        }
         match findings.lost_block {
             Some(block) if exists => context.state.lost.record(entry.root, block),
             None if exists && findings.unreferenced > 0 => context.state.lost.request_search(),
@@ -67,6 +77,7 @@ pub(crate) async fn fsck<E: Env>(
     }
     Ok(FsckPage {
         problems,
+        contents: Some(contents),
         checked: roots.len() as u64,
         unreachable_peers: survey.unreachable.into_iter().collect(),
         next: page.next.map(|next| next.to_string()),
@@ -92,6 +103,24 @@ pub(crate) async fn unreadable_roots<E: Env>(
         Some((roots.root, fault))
     });
     Ok(unreadable.collect())
+}
+
+fn attributes_of(state: &dyn Source, entry: &NamedContent) -> Result<Attributes, SourceError> {
+    match &entry.name {
+        ContentName::Pin(_) => Ok(Attributes::default()),
+        ContentName::Version { name, version, .. } => {
+            s3::query::attributes(state, &name.bucket, &name.key, *version)
+        }
+    }
+}
+
+fn content(entry: &NamedContent, attributes: &Attributes) -> FsckContent {
+    let key = match &entry.name {
+        ContentName::Pin(_) => None,
+        ContentName::Version { name, .. } => Some(name.key.to_string()),
+    };
+    let mtime = attributes.metadata.as_map().get("mtime").cloned();
+    FsckContent { cid: entry.root.to_string(), size: entry.size, key, mtime }
 }
 
 fn problem(state: FsckState, entry: NamedContent, findings: &DagFindings) -> FsckProblem {

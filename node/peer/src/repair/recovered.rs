@@ -30,7 +30,7 @@ const RESTORED_KEY: &[u8] = b"references";
 
 /// Why a peer neither frees nor hands over its blocks.
 pub(super) const PENDING: &str = "block references are still being restored after a recovery; if \
-    this lasts, run `shoal fsck`, then upload the lost objects again or run `shoal fsck --delete-lost`";
+    this lasts, run `shoal fsck` with --repair-from and a copy of the lost objects, or with --delete-lost";
 
 /// What this peer may do with its blocks in a cluster that has been through a recovery.
 #[derive(Debug, Default)]

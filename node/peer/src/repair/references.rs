@@ -42,7 +42,7 @@ const WRITES_MAX: usize = 64;
 
 /// Why blocks are kept although no known DAG contains them.
 pub(super) const LOST_NODE: &str = "an object has lost the node that lists its blocks; run \
-    `shoal fsck`, then upload the lost objects again or run `shoal fsck --delete-lost`";
+    `shoal fsck` with --repair-from and a copy of the lost objects, or with --delete-lost";
 
 /// Returns the pause before another attempt, given how long the failed one walked.
 pub(super) fn retry_pause(cost: Duration) -> Duration {

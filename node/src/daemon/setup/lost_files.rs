@@ -67,7 +67,8 @@ pub(super) fn report(
     print_line(&match for_each_unreadable(machine, config, |it| print_line(&describe(it))) {
         Ok(0) => "Every file can be read.".to_owned(),
         Ok(count) => format!(
-            "Files or versions that cannot be read: {count}. Upload them again if you can.\n\
+            "Files or versions that cannot be read: {count}.\n\
+             If you have a copy, run `shoal fsck --repair-from COPY`.\n\
              Keep the old disk. If it works again, stop the peer and save them with\n`{export}`."
         ),
         Err(error) => format!(

@@ -174,7 +174,7 @@ pub(super) fn replication(check: &mut Check, status: &Status, _: &Facts) {
     }
     if status.health.lost_objects > 0 {
         let message = format!("objects with lost blocks: at least {}", status.health.lost_objects);
-        let remedy = "First reconnect any missing disk, and rejoin any former peer that still has its disks. If you have kept a damaged disk, try `shoald export` on it. List the files with `shoal fsck`, then upload them again, or remove them for good with `shoal fsck --delete-lost`.";
+        let remedy = "First reconnect any missing disk, and rejoin any former peer that still has its disks. If you have kept a damaged disk, try `shoald export` on it. List the files with `shoal fsck`, then repair them with `shoal fsck --repair-from COPY`, or remove them for good with `shoal fsck --delete-lost`.";
         check
             .report(Failure, message, remedy)
             .alert_as(Concern::LostFiles)

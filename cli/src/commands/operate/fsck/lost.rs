@@ -63,7 +63,7 @@ async fn remove_one(endpoints: &Endpoints, problem: &FsckProblem) -> Result<(), 
     };
     let name = Name::new(bucket, key).map_err(|reason| Fault::new(Kind::Invalid, reason))?;
     let operation = format!("remove version {version} of {name}");
-    // A multipart object that has lost only its part list still has all its bytes.
+    // A peer of version 0.5 reports a multipart object that has lost only its part list.
     if problem.lost_blocks == 1 && is_readable(endpoints, &name, version).await? {
         let detail = format!(
             "version {version} of {name} can still be read, so it was kept; download it and upload \

@@ -1,6 +1,7 @@
 //! `shoal fsck`: lists the objects that have missing or under-replicated blocks.
 
 mod lost;
+mod repair;
 
 use std::collections::BTreeSet;
 
@@ -9,10 +10,13 @@ use cli_base::output::{self, JsonRows};
 use cli_client::endpoint::Endpoints;
 use cli_client::request::ApiRequest;
 use cli_client::status;
+use cli_transfer::report::Report;
 use protocol_api::{FsckPage, FsckProblem, FsckState, Status};
 use protocol_base::{Fault, Kind};
 use serde_json::json;
 
+use self::repair::Repaired;
+use crate::args::Fsck;
 use crate::common::jobs::PAGE_TIMEOUT;
 use crate::common::vacated;
 
@@ -44,7 +48,7 @@ impl Totals {
         if self.lost > self.removed.len() as u64 {
             let detail = "data loss: if a former peer still has its disks, as after a recovery, rejoin \
                           it and check again. If you have kept a damaged disk, try `shoald export` \
-                          on it. Otherwise upload the lost objects again, then remove \
+                          on it. If you have a copy of the files, run `shoal fsck --repair-from COPY`. Then remove \
                           the versions that are still lost with `shoal fsck --delete-lost`";
             return Err(Fault::new(Kind::Corrupt, detail));
         }
@@ -58,13 +62,13 @@ impl Totals {
 }
 
 /// Prints each page as it arrives. Fails if an object is unreadable.
-pub(crate) async fn run(
-    endpoints: &Endpoints,
-    bucket: Option<&str>,
-    delete_lost: bool,
-    json: bool,
-) -> Result<(), Failure> {
-    match check(endpoints, bucket, delete_lost, json).await {
+pub(crate) async fn run(endpoints: &Endpoints, args: &Fsck, json: bool) -> Result<(), Failure> {
+    let report = Report::new(true);
+    let repaired = match &args.repair_from {
+        Some(source) => Some(Box::pin(repair::run(endpoints, args, source, &report)).await?),
+        None => None,
+    };
+    match check(endpoints, args, repaired, json).await {
         // A check that was cut short must not exit as if it had passed.
         Err(Failure::OutputClosed) => Err(Failure::Status(Kind::Internal.exit_status())),
         Err(failure) => Err(failure),
@@ -75,7 +79,8 @@ pub(crate) async fn run(
                     lost::check_disks(&snapshot.status)?;
                 }
             }
-            Ok(totals.verdict()?)
+            totals.verdict()?;
+            report.status()
         }
     }
 }
@@ -88,19 +93,26 @@ fn warn_of_newer_names(status: &Status) {
     }
 }
 
+fn page_request(args: &Fsck, after: Option<String>) -> ApiRequest {
+    ApiRequest::get("fsck", "check the stored objects")
+        .parameter_if("bucket", args.bucket.as_ref())
+        .parameter_if("after", after)
+        .timeout(PAGE_TIMEOUT)
+}
+
 async fn check(
     endpoints: &Endpoints,
-    bucket: Option<&str>,
-    delete_lost: bool,
+    args: &Fsck,
+    repaired: Option<Repaired>,
     json: bool,
 ) -> Result<Totals, Failure> {
+    let delete_lost = args.delete_lost;
+    if let Some(repaired) = repaired.as_ref().filter(|_| !json) {
+        repaired.print(args)?;
+    }
     let (mut totals, mut rows, mut after) = (Totals::default(), JsonRows::open("problems"), None);
     loop {
-        let request = ApiRequest::get("fsck", "check the stored objects")
-            .parameter_if("bucket", bucket)
-            .parameter_if("after", after)
-            .timeout(PAGE_TIMEOUT);
-        let page: FsckPage = request.send(endpoints).await?;
+        let page: FsckPage = page_request(args, after).send(endpoints).await?;
         totals.add(&page);
         if json {
             rows.rows(&page.problems)?;
@@ -123,14 +135,18 @@ async fn check(
     let Totals { checked, lost, removed, unavailable, under_replicated, unreachable_peers } =
         &totals;
     if json {
-        rows.close(&[
+        let mut fields = vec![
             ("checked", json!(checked)),
             ("lost", json!(lost)),
             ("removed", json!(removed.len())),
             ("unavailable", json!(unavailable)),
             ("under_replicated", json!(under_replicated)),
             ("unreachable_peers", json!(unreachable_peers)),
-        ])?;
+        ];
+        if let Some(Repaired { count, only_in_source }) = repaired {
+            fields.extend([("repaired", json!(count)), ("only_in_source", json!(only_in_source))]);
+        }
+        rows.close(&fields)?;
     } else {
         output::line(&format!(
             "Checked {checked} versions and pins: {lost} lost, {unavailable} unavailable, \

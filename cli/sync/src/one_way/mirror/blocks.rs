@@ -19,30 +19,30 @@ use tokio::sync::Semaphore;
 
 /// Copies blocks into one upload.
 #[derive(Debug)]
-pub(super) struct BlockCopy<'a> {
-    pub(super) source: Dag<'a>,
-    pub(super) uploader: Uploader<'a>,
-    pub(super) lease: &'a Lease,
+pub(crate) struct BlockCopy<'a> {
+    pub(crate) source: Dag<'a>,
+    pub(crate) uploader: Uploader<'a>,
+    pub(crate) lease: &'a Lease,
     /// Bounds the blocks in memory across all objects.
-    pub(super) slots: &'a Semaphore,
+    pub(crate) slots: &'a Semaphore,
     /// The bytes that were added to the progress bar.
-    pub(super) counted: &'a Cell<u64>,
-    pub(super) operation: &'a str,
+    pub(crate) counted: &'a Cell<u64>,
+    pub(crate) operation: &'a str,
 }
 
 /// The result of a [`BlockCopy`].
 #[derive(Clone, Copy, Debug)]
-pub(super) struct CopiedBlocks {
+pub(crate) struct CopiedBlocks {
     /// An estimate of the blocks in the DAG.
-    pub(super) count: u64,
+    pub(crate) count: u64,
     /// Whether any block may have been left out because the destination had it.
-    pub(super) has_skipped: bool,
+    pub(crate) has_skipped: bool,
 }
 
 impl BlockCopy<'_> {
     /// Copies the DAG, except the subtrees whose roots are `already_stored`. With `looks_up`, it also leaves
     /// out the blocks that the destination reports.
-    pub(super) async fn run(
+    pub(crate) async fn run(
         &self,
         already_stored: BTreeSet<Cid>,
         looks_up: bool,
@@ -127,7 +127,7 @@ pub async fn copy_content(
 }
 
 /// Returns those of up to `HAS_CIDS_MAX` blocks that the user need not send.
-pub(super) async fn held(endpoints: &Endpoints, cids: &[Cid]) -> Result<BTreeSet<Cid>, Fault> {
+pub(crate) async fn held(endpoints: &Endpoints, cids: &[Cid]) -> Result<BTreeSet<Cid>, Fault> {
     let lookup = BlockLookup { cids: cids.iter().map(Cid::to_string).collect() };
     let request = ApiRequest::write(Method::POST, "block-lookup", "look up blocks").json(&lookup);
     let found: HeldBlocks = request.send(endpoints).await?;
