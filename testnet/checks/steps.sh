@@ -250,10 +250,10 @@ step_surfaces() {
             if [ "$(df --output=avail -BG /dev/shm | tr -dc 0-9)" -ge 4 ]; then export TMPDIR=/dev/shm; fi
             e2e terminal
             ;;
-        commands) e2e commands git_repository three_verbs guards check completion ;;
+        commands) e2e commands git_repository three_verbs guards check completion undo bad_night repair ;;
         s3) e2e s3-clients rclone ;;
         webdav) e2e webdav rclone ;;
-        two_way) e2e two-way native_bucket both_edit ;;
+        two_way) e2e two-way native_bucket both_edit stale_laptop ;;
         mount) e2e mount content visibility ;;
     esac
 }

@@ -17,7 +17,7 @@ obstacle() {
         installation:*docker* | kubernetes:*) echo 'needs Docker or Kubernetes' ;;
         *'mount -t davfs '* | *'shoal mount'* | *fusermount3*) echo 'needs FUSE; see the mount suite' ;;
         *'shoal oidc '@(configure|relink|unlink|remove)*) echo 'needs a provider; see the oidc suite' ;;
-        off-site-copy:*@(restic |rclone |restored/|mount|set -e|trap |AWS_)*) echo 'needs an SFTP server; the off-site suite uses a directory instead' ;;
+        off-site-copy:*@(restic |rclone |restored/|rescued|mounted|set -e|trap |AWS_)*) echo 'needs an SFTP server; the off-site suite uses a directory instead' ;;
         *'shoal cluster replace '*) echo 'waits for new hardware' ;;
         *': mc '*) command -v mc >/dev/null || echo 'mc is not installed; the s3-applications suite runs it' ;;
     esac
@@ -147,6 +147,7 @@ prepare() {
             for key in Reports/{may,june}.pdf budget.ods budget.ods; do date +%N | shoal upload - --to "home-admin/$key"; done
             shoal rm home-admin/Reports/may.pdf && shoal upload report.pdf --to shoal://docs/
             ;;
+        trash:*--undo*) fill ID "$(shoal activity Reports/ | awk 'NR == 2 { print $1 }')" ;;
         trash:*yesterday*)
             fill 'yesterday 18:00' "$(date -u +%FT%T.%3NZ)" && shoal upload report.pdf --to home-admin/Reports/june.pdf
             ;;
@@ -162,7 +163,7 @@ prepare() {
         networks:*setup*) machine=7 && command+=' --cluster office && stop 7' ;;
        
         operations:*'user quota'*) shoal upload report.pdf --to shoal://archive/ && shoal user create ben ;;
-        recovery:*FILE*) fill FILE report.pdf && fill BUCKET/KEY home-admin/report.pdf ;;
+        recovery:*COPY*) mkdir -p copy && fill COPY copy ;;
         leaving:*mountpoint*) mount -t tmpfs tmpfs /mnt/usb ;;
         leaving:*uninstall) machine=12 ;;
         witness:*setup*) machine=8 ;;

@@ -5,14 +5,17 @@ A local directory stands in for the friend's SFTP server. Needs rclone, restic a
 
 import json
 import os
+import re
 import shutil
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Any
 from unittest import SkipTest
 
 from harness import manual
 from harness.cluster import Cluster
-from harness.files import MIB, files_in, random_bytes
+from harness.files import MIB, random_bytes
 from harness.processes import Scope, run
 from harness.relay import Relay
 from harness.suite import Suite
@@ -208,8 +211,8 @@ def test_deletion(a: Site, b: Site) -> None:
     for key in ["extra1", "extra2", "kept.tmp", ".hidden"]:
         b.put(f"target/{key}", key.encode())
     flags = ["--delete", "--exclude", "*.tmp", "--no-hidden"]
-    assert counts(sync("first", "target", *flags, "--dry-run")) == [2, 0, 0, 2]
-    assert counts(sync("first", "target", *flags, "--max-delete", "1", status=4)) == [2, 0, 1, 0]
+    assert counts(sync("first", "target", *flags, "--trust-source", "--dry-run")) == [2, 0, 0, 2]
+    assert counts(sync("first", "target", *flags, "--trust-source", "--max-delete", "1", status=4)) == [2, 0, 1, 0]
     assert counts(sync("first", "target", *flags)) == [0, 2, 0, 2]
     assert counts(sync("empty", "target", *flags, status=4)) == [0, 0, 1, 0]
     for missing in ["first/typo", "typo"]:
@@ -272,11 +275,6 @@ def test_profiles(a: Site, b: Site) -> None:
     assert a.objects(f"{folder}2") == a.objects(folder)
 
 
-def follow(heading: str, *replacements: tuple[str, str]) -> str:
-    """Runs the commands of one section of the manual in one shell, and returns their output."""
-    return run_script("".join(manual.code_blocks(PAGE, heading, "sh")), *replacements)
-
-
 def run_script(script: str, *replacements: tuple[str, str]) -> str:
     for pattern, text in replacements:
         script = manual.replace(script, pattern, lambda _, text=text: text)
@@ -284,64 +282,117 @@ def run_script(script: str, *replacements: tuple[str, str]) -> str:
     return run("bash", "--norc", "-euxo", "pipefail", "-c", script).stdout
 
 
-def test_manual(scope: Scope) -> None:
-    """Each method on the page makes a copy, and its drill restores it."""
-    home, offsite, spare = (Site(scope, name) for name in ["home", "offsite", "spare"])
-    files = {"empty": b"", "2024/note.txt": b"a private note", "2024/film": random_bytes("film", 3 * MIB + 1)}
-    for key, content in files.items():
-        home.put(f"photos/{key}?tag=place=Oslo&metadata=author=ann", content)
-    in_step = f"dry run: 0 transferred (0 B), {len(files)} unchanged, 0 skipped, 0 failed, 0 deleted\n"
+class Firm:
+    """The three clusters of the manual's page. The user `staff` may read one folder of `photos`."""
 
-    addresses = [(rf"https://{cluster.name}\.example\.net:4780", cluster.peer.url) for cluster in (home, offsite)]
-    assert follow("A second cluster", *addresses).endswith(in_step)
-    assert_equal(home, spare, "photos")
+    def __init__(self, scope: Scope) -> None:
+        self.home, self.offsite, self.spare = (Site(scope, name) for name in ["home", "offsite", "spare"])
+        self.files = {"empty": b"", "2024/film": random_bytes("film", 3 * MIB + 1), "edited.txt": b"a first draft"}
+        self.files |= {"2024/note.txt": b"a private note", "staff/menu.txt": b"soup", "staff/salaries": b"secret"}
+        for key, content in self.files.items():
+            self.home.put(f"photos/{key}?tag=place=Oslo&metadata=author=ann", content)
+        self.staff = self.home.add_restricted_user("staff")
+        self.home.api("POST", "file-grants", {"bucket": "photos", "key": "staff/", "user": "staff", "access": "read"})
 
-    friend = Path("friend-disk").resolve()
+    def assert_restored(self, site: Site, bucket: str) -> None:
+        keys = [key for key in site.objects(bucket) if not key.endswith("/")]
+        assert {key: site.get(f"{bucket}/{key}") for key in keys} == self.files, bucket
+
+    def lose_home(self, nightly: Callable[[], object]) -> None:
+        """Works on before and after a metadata backup, and then recovers that backup without any block."""
+        home = self.home
+        home.shoal("mv", "shoal://photos/staff/salaries", "shoal://photos/salaries")
+        self.files["salaries"] = self.files.pop("staff/salaries")
+        home.shoal("cluster", "backup", "metadata.backup")
+        self.listed = home.objects("photos")
+        home.shoal("mv", "-r", "shoal://photos/2024", "shoal://photos/last year")
+        home.put("photos/edited.txt", b"the final text")
+        nightly()
+        home.recover("metadata.backup", loses_blocks=True)
+        run("shoal", "login", home.peer.url, "--profile", "home", stdin=home.token)
+        home.shoal("fsck", status=7)
+
+    def assert_repaired(self, output: str) -> None:
+        assert re.search(r"does not have:\n(  .*\n)*  .*edited.txt\n", output), output
+        self.assert_restored(self.home, "photos")
+        assert self.home.objects("photos") == self.listed
+        self.home.shoal("sync", "--all-buckets", "shoal://", "staff-copy", token=self.staff)
+        assert [path.read_bytes() for path in Path("staff-copy").glob("*/staff/[!.]*")] == [b"soup"]
+
+
+def test_usb_disk(scope: Scope) -> None:
+    firm, place = Firm(scope), [("mountpoint /mnt/usb", "mkdir -p usb"), ("/mnt/usb", "usb")]
+    nightly, way_back = manual.code_blocks(PAGE, "A USB disk", "sh")
+    run_script(nightly, *place)
+    firm.lose_home(lambda: run_script(nightly, *place))
+    firm.assert_repaired(run_script(way_back, place[1]))
+
+
+def test_second_cluster(scope: Scope) -> None:
+    firm = Firm(scope)
+    firm.offsite.put("photos/theirs", b"theirs")
+    logins, nightly, drill, way_back = manual.code_blocks(PAGE, "A second cluster", "sh")
+    addresses = [(rf"https://{site.name}\.example\.net:4780", site.peer.url) for site in (firm.home, firm.offsite)]
+    in_step = f"dry run: 0 transferred (0 B), {len(firm.files)} unchanged, 0 skipped, 0 failed, 0 deleted\n"
+    assert run_script(logins + nightly + drill, *addresses).endswith(in_step)
+    assert_equal(firm.home, firm.spare, "photos")
+    firm.lose_home(lambda: run_script(nightly))
+    firm.assert_repaired(run_script(way_back))
+    assert list(firm.offsite.objects("photos")) == ["theirs"]
+
+
+def test_rclone(scope: Scope) -> None:
+    firm, friend = Firm(scope), Path("friend-disk").resolve()
     friend.mkdir()
-    for cluster in (home, spare):
-        keys = [f"access_key_id={cluster.s3_key[0]}", f"secret_access_key={cluster.s3_key[1]}"]
-        endpoint = f"endpoint={cluster.peer.s3_url}"
-        run("rclone", "config", "create", cluster.name, "s3", "provider=Other", endpoint, *keys)
-    follow("An untrusted machine with rclone crypt", (r"sftp host=friend\.example\.net.*", f"alias remote={friend}"))
-
-    for bucket in ["photos", "from-crypt"]:
-        assert {key: spare.get(f"{bucket}/{key}") for key in spare.objects(bucket)} == files, bucket
+    for site in (firm.home, firm.spare):
+        keys = [f"access_key_id={site.s3_key[0]}", f"secret_access_key={site.s3_key[1]}"]
+        run("rclone", "config", "create", site.name, "s3", "provider=Other", f"endpoint={site.peer.s3_url}", *keys)
+    remotes, nightly, drill, way_back = manual.code_blocks(PAGE, "An untrusted machine with rclone crypt", "sh")
+    run_script(remotes + nightly + drill, (r"sftp host=friend\.example\.net.*", f"alias remote={friend}"))
+    firm.assert_restored(firm.spare, "from-crypt")
     stored = [path for path in friend.rglob("*") if path.is_file()]
     assert {path.relative_to(friend).parts[0] for path in stored} == {"shoal-crypt"}
     assert not any("note.txt" in path.name or b"a private note" in path.read_bytes() for path in stored)
+    firm.lose_home(lambda: run_script(nightly))
+    firm.assert_repaired(run_script(way_back))
 
 
-def test_restic(scope: Scope) -> None:
-    """A second backup reads no content, and restic alone restores every byte after the cluster is destroyed."""
+def restic(scope: Scope, has_bucket: bool) -> None:
+    """A second backup reads no content, and the tags are in the copy."""
     if not os.access("/dev/fuse", os.W_OK):
         raise SkipTest("the recipe mounts the bucket, which needs /dev/fuse")
-    home, offsite, spare = (Site(scope, name) for name in ["home", "offsite", "spare"])
-    run("shoal", "login", home.relay.url, "--profile", "home", stdin=home.token)
-    files = {"empty": b"", "2024/note.txt": b"a private note", "2024/film": random_bytes("film", 3 * MIB + 1)}
-    for key, content in files.items():
-        home.put(f"photos/{key}?tag=place=Oslo", content)
-    init, backup, drill = manual.code_blocks(PAGE, "An untrusted machine with restic", "sh")
-    invite, connect = manual.code_blocks(PAGE, "A friend's bucket with restic", "sh")
-    friend = scope.directory / "friend-disk"
-    init = manual.replace(init, r"sftp:ann@friend\.example\.net:", lambda _: f"{friend}/")
-    assert run_script(init + backup + drill).endswith("3 unchanged, 0 skipped, 0 failed, 0 deleted\n")
-    assert {key: spare.get(f"from-restic/{key}") for key in spare.objects("from-restic")} == files
+    firm, friend = Firm(scope), scope.directory / "friend-disk"
+    run("shoal", "login", firm.home.relay.url, "--profile", "home", stdin=firm.home.token)
+    init, nightly, drill, way_back = manual.code_blocks(PAGE, "An untrusted machine with restic", "sh")
+    settings = [(r"sftp:ann@friend\.example\.net:", f"{friend}/")]
+    password, connect = init.split("\n", 1)
+    if has_bucket:
+        invite, connect = manual.code_blocks(PAGE, "A friend's bucket with restic", "sh")
+        access_key, secret_key = (line.partition("=")[2] for line in run_script(invite).splitlines()[-2:])
+        settings = [(r"=ACCESS_KEY", f"={access_key}"), (r"=SECRET_KEY", f"={secret_key}"), (r" --cacert \S+", "")]
+        settings += [(r"https://192\.168\.1\.10:4781", firm.offsite.peer.s3_url)]
+    # The recipe keeps one snapshot a day.
+    yesterday = ("restic backup", "restic backup --time \"$(date -d yesterday '+%F %T')\"")
+    output = run_script(f"{password}\n{connect}{nightly}{drill}", *settings, yesterday)
+    assert output.endswith(f"{len(firm.files)} unchanged, 0 skipped, 0 failed, 0 deleted\n"), output
+    firm.assert_restored(firm.spare, "from-restic")
+    assert "Oslo" in Path("restored/photos.json").read_text()
     assert not any(b"a private note" in path.read_bytes() for path in friend.rglob("*") if path.is_file())
 
-    access_key, secret_key = (line.partition("=")[2] for line in run_script(invite).splitlines()[-2:])
-    settings = [(r"=ACCESS_KEY", f"={access_key}"), (r"=SECRET_KEY", f"={secret_key}"), (r" --cacert \S+", "")]
-    settings += [(r"https://192\.168\.1\.10:4781", offsite.peer.s3_url)]
-    run_script(connect + backup, *settings)
     connect = connect.removesuffix("restic init\n")
     shutil.rmtree(".cache/shoal/mounts")
-    with home.relay.traffic_below(32 << 10):
-        assert "3 unmodified" in run_script(connect + backup, *settings)
+    with firm.home.relay.traffic_below(32 << 10):
+        assert f"{len(firm.files)} unmodified" in run_script(connect + nightly, *settings, yesterday)
+    firm.lose_home(lambda: run_script(connect + nightly, *settings))
+    earlier = json.loads(run_script(connect + "restic snapshots --json", *settings))[0]["id"]
+    output = run_script(f"{connect}{way_back.rstrip()} || test $? = 7", *settings)
+    run_script(connect + way_back, *settings, ("latest", earlier))
+    firm.assert_repaired(output)
 
-    home.kill()
-    shutil.rmtree(home.peer.data)
-    run_script(connect + "restic restore latest --target rescued", *settings)
-    assert {key: path.read_bytes() for key, path in files_in(Path("rescued/mounted")).items()} == files
-    assert "Oslo" in Path("rescued/photos.json").read_text()
+
+test_restic = partial(restic, has_bucket=False)
+test_restic_in_a_bucket = partial(restic, has_bucket=True)
+RECIPES = [test_usb_disk, test_second_cluster, test_rclone, test_restic, test_restic_in_a_bucket]
 
 
 def main(suite: Suite) -> None:
@@ -352,4 +403,4 @@ def main(suite: Suite) -> None:
     run("shoal", "login", b.relay.url, "--profile", "b-relay", stdin=b.token)
     for name, test in suite.tests.items():
         with suite.case(name) as scope:
-            test(*([scope] if test in (test_manual, test_restic) else [a, b]))
+            test(*([scope] if test in RECIPES else [a, b]))

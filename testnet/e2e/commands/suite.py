@@ -1,4 +1,4 @@
-"""Tests the file commands against a real peer, as a restricted user. Needs git.
+"""Tests the file commands against a real peer, as a restricted user. Needs curl and git.
 
 `--full` tries more seeds.
 """
@@ -10,7 +10,7 @@ from harness.cluster import Cluster
 from harness.processes import Result, Scope, run
 from harness.suite import Suite
 
-GROUPS = ["backups", "paths"]
+GROUPS = ["backups", "paths", "recovery"]
 # Root could otherwise write to a read-only directory.
 AS_USER = ["setpriv", "--bounding-set=-dac_override,-dac_read_search"] if os.geteuid() == 0 else []
 

@@ -1,5 +1,6 @@
 """A cluster on loopback whose peers can be killed and restarted, and its administrator's clients."""
 
+import hashlib
 import json
 import re
 import shutil
@@ -121,14 +122,14 @@ class Cluster:
         for peer in self.peers:
             peer.daemon.kill()
 
-    def recover(self, backup: str | Path, *flags: str) -> None:
-        """Kills the peers, deletes their metadata, and restores a backup as the manual describes."""
+    def recover(self, backup: str | Path, *flags: str, loses_blocks: bool = False) -> None:
+        """Kills the peers, deletes their metadata or everything, and restores a backup as the manual describes."""
         self.kill()
         for peer in self.peers:
-            shutil.rmtree(peer.data / "metadata")
+            shutil.rmtree(peer.data if loses_blocks else peer.data / "metadata")
         run("shoald", "recover", "--data-dir", self.peers[0].data, "--from", backup, "--yes")
-        self.peers[0].start(*flags)
-        self.join_others("--rejoin", *flags)
+        self.peers[0].start(*flags, *["--reset-admin-token"] * loses_blocks)
+        self.join_others("--join" if loses_blocks else "--rejoin", *flags)
 
     def leader(self) -> Peer:
         def find() -> Peer:
@@ -188,6 +189,15 @@ class Cluster:
     def create_s3_key(self, user: str = "admin") -> tuple[str, str]:
         key = self.query("key", "create", "--s3", "--user", user)
         return key["access_key"], key["secret_key"]
+
+    def s3_request(self, method: str, target: str, body: bytes = b"", *flags: str) -> str:
+        """Sends a request that must succeed with curl, which also gets the flags."""
+        file = self.peers[0].scope.directory / "s3-body"
+        file.write_bytes(body)
+        command = ["curl", "-sS", "--fail-with-body", "--aws-sigv4", "aws:amz:us-east-1:s3", "-X", method, *flags]
+        command += ["--user", ":".join(self.s3_key), "--data-binary", f"@{file}", "-H", "Content-Type: text/plain"]
+        command += ["-H", f"x-amz-content-sha256: {hashlib.sha256(body).hexdigest()}"]
+        return run(*command, f"{self.peers[0].s3_url}/{target}").stdout
 
     @cached_property
     def s3_key(self) -> tuple[str, str]:

@@ -1,12 +1,11 @@
 """What each test receives: a directory, a bucket name, and computers that are logged in to a cluster."""
 
-import hashlib
 from dataclasses import dataclass
 from functools import cached_property
 from urllib.parse import quote
 
 from harness.cluster import Cluster
-from harness.processes import Scope, run
+from harness.processes import Scope
 from harness.relay import Relay
 
 from two_way.computer import Computer, Files
@@ -72,10 +71,7 @@ class Fixture:
         return self.cluster.get(quote(f"{self.remote}/{name}"))
 
     def s3(self, method: str, path: str, text: str = "") -> None:
-        command = ["curl", "-sS", "--fail-with-body", "--aws-sigv4", "aws:amz:us-east-1:s3", "-X", method]
-        command += ["--user", ":".join(self.cluster.s3_key), "--data-raw", text]
-        command += ["-H", f"x-amz-content-sha256: {hashlib.sha256(text.encode()).hexdigest()}"]
-        run(*command, "-H", "Content-Type: text/plain", f"{self.cluster.peers[0].s3_url}/{quote(path)}")
+        self.cluster.s3_request(method, quote(path), text.encode())
 
     def objects(self) -> dict[str, str]:
         """Returns the current version of each object in the remote folder, except folder markers."""

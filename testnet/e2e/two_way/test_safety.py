@@ -88,6 +88,22 @@ def test_recovered_cluster(fixture: Fixture) -> None:
     laptop.assert_keeps(b"laptop's edit", b"laptop's file", b"desktop's edit", b"desktop's file", b"content 2")
 
 
+def test_total_loss(fixture: Fixture) -> None:
+    """An edit that is newer than the metadata keeps its name, because the older version has no content."""
+    fixture.use_own_cluster()
+    fixture.use_restricted_user()
+    laptop, _ = fixture.pair(numbered(3))
+    backup = fixture.scope.directory / "metadata.backup"
+    fixture.cluster.shoal("cluster", "backup", backup)
+    laptop.write({"file0": b"newer"})
+    laptop.sync()
+    fixture.cluster.recover(backup, loses_blocks=True)
+    fixture.cluster.shoal("fsck", "--repair-from", laptop.folder, status=7)
+    laptop.sync()
+    laptop.assert_files(numbered(3) | {"file0": b"newer"})
+    assert [fixture.get(name) for name in ("file0", "file1")] == [b"newer", b"content 1"]
+
+
 def test_missing_directory(fixture: Fixture) -> None:
     # Two files are too few to count as a mass deletion.
     laptop, desktop = fixture.pair(numbered(2))
