@@ -174,17 +174,18 @@ async fn transaction_sees_completed_writes_and_follows_queued_ones() {
     };
     for round in 0..50 {
         disk.write(put("read"), Durability::Buffered).await.unwrap();
-        // Queue a write that waits for its sync.
-        let mut queued = std::pin::pin!(disk.write(put("queued"), Durability::Synced));
-        assert!(futures::poll!(&mut queued).is_pending());
+        // Queue a write that waits for its sync. On a busy machine, it can finish during this poll.
+        let write = disk.write(put("queued"), Durability::Synced);
+        let mut queued = std::pin::pin!(futures::future::maybe_done(write));
+        let _is_ready = futures::poll!(&mut queued);
         let value = format!("last {round}");
         let batch = put(&format!("last {round}"));
         let transaction = disk.transact(Database::Blocks, move |reader| {
             let found = reader.get(Map::Peers, b"key")?;
             Ok((batch.clone(), found.is_some_and(|found| found == "read" || found == "queued")))
         });
-        let (written, found) = tokio::join!(queued, transaction);
-        written.unwrap();
+        let ((), found) = tokio::join!(&mut queued, transaction);
+        queued.take_output().unwrap().unwrap();
         assert!(found.unwrap(), "round {round}");
         let key = Bytes::from("key");
         assert_eq!(disk.get(Map::Peers, key).await.unwrap(), Some(value.into()), "round {round}");
