@@ -43,7 +43,7 @@ fn an_edit_costs_one_leaf_in_each_direction() {
 #[test]
 fn a_rename_costs_no_leaf() {
     for line in [PUSH, "sync shoal://box/p in", "sync shoal://box/p in --delete"] {
-        let f = Fixture::new();
+        let (f, line) = (Fixture::new(), &format!("{line} --trust-source"));
         f.objects(&[("a/file", &content())]);
         f.write("in/b/file", content());
         assert_eq!(f.counts(line, 0)[0], 1, "{line}");

@@ -199,7 +199,7 @@ fn nothing_is_deleted_if_the_source_is_missing_or_incomplete() {
         fs::create_dir_all(f.path(top).join(&half)).unwrap();
     }
     fs::rename(f.path("rest"), f.path(&format!("in/{half}rest"))).unwrap();
-    assert_eq!(f.counts("sync in shoal://box/p --delete", 2), [1, 0, 0, 1, 0]);
+    assert_eq!(f.counts("sync in shoal://box/p --delete --trust-source", 2), [1, 0, 0, 1, 0]);
     assert!(f.keys("DELETE").is_empty());
 }
 
@@ -273,13 +273,13 @@ fn delete_keeps_the_old_name_of_a_file_whose_new_name_fails() {
     fs::write(invalid(b"\xe9"), "older").unwrap();
     fs::create_dir(invalid(b"\xe8")).unwrap();
     fs::write(invalid(b"\xe8/file"), "oldest").unwrap();
-    assert_eq!(f.counts("sync in shoal://box/p --delete", 2), [0, 0, 4, 3, 0]);
+    assert_eq!(f.counts("sync in shoal://box/p --delete --trust-source", 2), [0, 0, 4, 3, 0]);
     assert!(f.keys("DELETE").is_empty());
 
     let f = Fixture::new();
     f.remote(&["link/a", "../b"]);
     f.local(&["folder", "file", "renamed-and-edited"]);
     symlink("nowhere", f.path("in/link")).unwrap();
-    assert_eq!(f.counts("sync shoal://box/p in --delete", 4)[4], 0);
+    assert_eq!(f.counts("sync shoal://box/p in --delete --trust-source", 4)[4], 0);
     assert_eq!([f.read("in/file"), f.read("in/folder")], ["file", "folder"]);
 }

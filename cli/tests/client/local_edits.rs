@@ -34,7 +34,7 @@ fn an_edit_is_kept_when_its_file_is_replaced_or_deleted() {
 }
 
 #[test]
-fn synced_files_are_replaced_silently_and_unknown_ones_go_to_the_trash() {
+fn synced_files_go_to_the_trash_silently_and_unknown_ones_with_a_note() {
     let f = Fixture::new();
     f.local(&["matched", "uploaded"]);
     f.remote(&["matched"]);
@@ -45,7 +45,7 @@ fn synced_files_are_replaced_silently_and_unknown_ones_go_to_the_trash() {
         assert_notes(&f.run(PULL), notes);
     }
     assert_eq!(f.read("in/uploaded"), "second");
-    assert_eq!(["unknown", "uploaded"].map(|name| trashed(&f, name).len()), [1, 0]);
+    assert_eq!(["unknown", "uploaded"].map(|name| trashed(&f, name).len()), [1, 2]);
 }
 
 #[test]
@@ -55,7 +55,7 @@ fn an_unrelated_directory_is_synced_and_never_becomes_the_trash() {
     f.remote(&["a"]);
     assert_eq!(f.counts(PUSH, 0), [1, 1, 0, 0, 0]);
     f.write("in/a", "edited");
-    assert_exit(&f.run("sync shoal://box/p in"), 4, "cannot keep a copy");
+    assert_exit(&f.run("sync shoal://box/p in"), 4, "not a directory that sync created");
     assert_eq!(f.read("in/a"), "edited");
     assert_eq!(names_in(&f.path("in/.shoal")), ["mine"]);
 }

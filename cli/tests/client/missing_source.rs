@@ -145,12 +145,12 @@ fn max_delete_allows_all_deletions_or_none() {
     let f = Fixture::new();
     f.local(&["new", "d/also-new"]);
     f.remote(&["x", "y"]);
-    assert_eq!(f.counts(&format!("{PUSH} --max-delete 1"), 4), [2, 0, 0, 1, 0]);
+    assert_eq!(f.counts(&format!("{PUSH} --max-delete 1 --trust-source"), 4), [2, 0, 0, 1, 0]);
     assert_eq!(f.keys("DELETE"), NONE);
     assert_eq!(f.counts(&format!("{PUSH} --max-delete 2"), 0), [2, 0, 0, 0, 2]);
 
     let pull = "sync shoal://box/p in --delete --max-delete";
-    assert_exit(&f.run(&format!("{pull} 1")), 4, "2, exceeds --max-delete 1");
+    assert_exit(&f.run(&format!("{pull} 1 --trust-source")), 4, "2, exceeds --max-delete 1");
     assert_eq!([f.read("in/new"), f.read("in/x")], ["new", "x"]);
     assert_eq!(f.counts(&format!("{pull} 2"), 0), [0, 2, 0, 0, 2]);
     assert_eq!(f.run("sync in shoal://box/p --max-delete 1").status.code(), Some(2));

@@ -66,15 +66,15 @@ fn a_resumed_upload_resends_the_blocks_that_were_lost_meanwhile() {
 fn a_stale_or_recovered_source_only_adds_files_until_it_is_trusted() {
     for is_stale in [true, false] {
         let f = Fixture::new();
-        f.remote(&["edited", "added"]);
-        f.local(&["newer"]);
+        f.remote(&["edited", "added", "common"]);
+        f.local(&["newer", "common"]);
         f.write("in/edited", "newer content");
         f.peer.state.lock().unwrap().is_stale = is_stale;
         set_recoveries(&f, u64::from(!is_stale));
-        assert_eq!(f.counts(PULL, 4), [1, 0, 0, 1, 0]);
-        assert_eq!(f.counts("sync shoal://box/p in", 4), [0, 1, 0, 1, 0]);
+        assert_eq!(f.counts(PULL, 4), [1, 1, 0, 1, 0]);
+        assert_eq!(f.counts("sync shoal://box/p in", 4), [0, 2, 0, 1, 0]);
         assert_eq!(f.read("in/edited"), "newer content");
-        assert_eq!(f.counts(&format!("{PULL} --trust-source"), 0), [1, 1, 0, 0, 1]);
+        assert_eq!(f.counts(&format!("{PULL} --trust-source"), 0), [1, 2, 0, 0, 1]);
 
         // A recovery needs one confirmation, and each stale listing its own.
         f.local(&["newer"]);

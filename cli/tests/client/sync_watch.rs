@@ -148,7 +148,7 @@ fn a_source_that_was_empty_at_the_start_is_not_trusted_once_it_has_a_file() {
     fs::create_dir(f.path("in")).unwrap();
     let watch = Watch::synced(&f, PUSH);
     f.local(&["stray"]);
-    watch.wait_for("the source looked missing or replaced when the watch began");
+    watch.wait_for("has no file in common");
     assert_eq!(f.keys("DELETE"), NONE);
 }
 

@@ -3,7 +3,7 @@
 use protocol_metadata::metadata::trash::activity::{self, Activity, Changes, Counts, Verdict};
 use protocol_metadata::metadata::{Access, query};
 
-use super::{cluster, delete, everything, limit, rename, write, write_as};
+use super::{cluster, delete, everything, keep_deleted, limit, rename, write, write_as};
 use crate::cluster::{Cluster, grant, name, root};
 
 fn changes(cluster: &Cluster, bucket: &str) -> Changes {
@@ -28,6 +28,8 @@ fn an_undo_keeps_the_work_before_and_after_its_row() {
         let cluster = &mut cluster();
         cluster.set_versioning(true);
         cluster.admin(grant(bucket, "ann", Access::Write));
+        keep_deleted(cluster, bucket, Some(86_400_000)).unwrap();
+        cluster.pass(1000);
         let at = |key: &str| format!("{bucket}/{key}");
         let keys = ["a", "b", "c", "d", "e"];
         for key in keys {
@@ -58,7 +60,7 @@ fn an_undo_keeps_the_work_before_and_after_its_row() {
 }
 
 #[test]
-fn a_user_is_known_after_their_version_is_gone() {
+fn a_change_is_listed_after_its_version_is_gone() {
     let cluster = &mut cluster();
     cluster.admin(grant("docs", "ann", Access::Write));
     limit(cluster, Some(1), None);
@@ -68,6 +70,6 @@ fn a_user_is_known_after_their_version_is_gone() {
     }
     assert_eq!(
         rows(&Activity::new(&changes(cluster, "docs")))[..2],
-        ["bob 0 1 0 0", "ann 0 1 0 0"]
+        ["bob 0 1 0 0", "unknown 0 1 0 0"]
     );
 }

@@ -172,13 +172,14 @@ fn work_and_attack(run: &mut Run) -> Result<BTreeMap<String, Cid>, Violation> {
 
 fn recovery(run: &mut Run) -> Result<(), Violation> {
     let good = work_and_attack(run)?;
-    // The watches must have held the attack, however many photos arrived.
+    // The watches must have held the attack once it reached most files, however many photos arrived.
     let is_kept = |cid: &&Cid| {
         run.world.borrow().computers[CAROL]
             .visible()
             .any(|it| it.1.is_some_and(|it| it.cid == **cid))
     };
-    if good.values().filter(is_kept).count() + FILES / 3 < good.len() {
+    let documents = good.iter().filter(|(path, _)| !path.starts_with("pPhotos/"));
+    if documents.map(|(_, cid)| cid).filter(is_kept).count() < FILES / 4 {
         return Err(Violation::LostContent);
     }
     let mut world = run.world.borrow_mut();
