@@ -30,14 +30,14 @@ def test_undo(ann: Person) -> None:
     store(ann, "undo/cad", DRAWINGS)
     for person in (bob, eve):
         ann.shoal("grant", "undo", "--user", person.name, "--write")
-    store(eve, "undo/cad", dict.fromkeys(DRAWINGS, "ciphertext") | {"README": "pay"})
+    store(eve, "undo/cad", dict.fromkeys(DRAWINGS.keys() - {"plan2.dwg"}, "ciphertext") | {"README": "pay"})
     eve.shoal("rm", "shoal://undo/cad/plan2.dwg")
     store(bob, "undo/cad", {"plan0.dwg": "drawn again"})
     bob.shoal("mv", "shoal://undo/cad/plan1.dwg", "shoal://undo/cad/broken.dwg")
 
     rows = json.loads(ann.shoal("activity", "shoal://undo/cad", "--json").stdout)["rows"]
     seen = [[row[field] for field in ("user", "added", "changed", "renamed", "deleted")] for row in rows]
-    assert seen == [[bob.name, 0, 1, 1, 0], [eve.name, 1, 12, 0, 1], [ann.name, 12, 0, 0, 0]], rows
+    assert seen == [[bob.name, 0, 1, 1, 0], [eve.name, 1, 11, 0, 1], [ann.name, 12, 0, 0, 0]], rows
     undo = ["restore", "shoal://undo/cad", "--undo", rows[1]["id"], "--json"]
     planned, done = (json.loads(ann.shoal(*undo, *flags).stdout) for flags in (["--dry-run"], []))
     for field in ("restored", "deleted", "changed_since"):
@@ -149,7 +149,8 @@ def test_repair(ann: Person) -> None:
 
     relay = Relay(cluster.peers[0].port, ann.scope.stack)
     command = ["shoal", "fsck", "--json", "--repair-from", str(copy)]
-    with relay.traffic_below(sum(sizes.values()) - 6 * MIB):
+    # The cluster has 7 MiB of the files already. The log's first version adds 1 MiB.
+    with relay.traffic_below(sum(sizes.values()) - 5 * MIB):
         result = json.loads(run(*command, status=7, SHOAL_ENDPOINT=relay.url, SHOAL_TOKEN=cluster.token).stdout)
     assert [it["key"] for it in result["problems"] if it["state"] == "lost"] == ["wrong"], result
     assert result["only_in_source"] == ["file4"], result
