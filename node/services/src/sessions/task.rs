@@ -9,19 +9,22 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use node_runtime::env::Env;
 use protocol_base::limits::MEMBER_SESSIONS_MAX;
-use protocol_base::{Fault, Instant, Kind, OwnerId};
-use protocol_metadata::metadata::{Actor, Op, Outcome, upload_in};
+use protocol_base::{Fault, Instant, Kind, OwnerId, WallTime};
+use protocol_metadata::metadata::{Actor, Op, Outcome, Source, UploadState, query, upload_in};
 use tokio::sync::{mpsc, oneshot};
 use tracing::{debug, warn};
 
 use super::{Session, Upload};
-use crate::meta::Meta;
+use crate::meta::{Freshness, Meta};
 
 /// How long a session outlives its gateway. It covers several leader elections.
 const SESSION_TTL: Duration = Duration::from_secs(60);
 
 /// How often a session with active uploads is renewed.
 const RENEW_EVERY: Duration = Duration::from_secs(15);
+
+/// A session that has not been renewed for this long takes no more uploads, because it may have expired.
+const UNRENEWED_MAX: Duration = Duration::from_secs(30);
 
 /// How long an idle session stays open for the next upload.
 const IDLE_MAX: Duration = Duration::from_secs(10);
@@ -42,7 +45,8 @@ struct Open {
     session: Arc<Session>,
     next: u64,
     opened: Instant,
-    renewed: Instant,
+    /// When the last successful renewal was proposed. The monotonic clock stops during a suspend.
+    renewed: (Instant, WallTime),
     used: Instant,
     /// Whether a renewal or close is in flight.
     is_pending: bool,
@@ -58,7 +62,7 @@ enum SessionAction {
 }
 
 /// The session, the action, when it was proposed, and its result.
-type FinishedProposal = (u64, SessionAction, Instant, Result<(), Fault>);
+type FinishedProposal = (u64, SessionAction, (Instant, WallTime), Result<(), Fault>);
 
 pub(super) struct Task<E: Env> {
     env: E,
@@ -80,8 +84,13 @@ impl<E: Env> Task<E> {
         mut self,
         mut waiting: mpsc::Receiver<oneshot::Sender<Result<Upload, Fault>>>,
     ) {
+        let mut next_check = self.env.now();
         loop {
-            let tick = self.env.sleep_until(self.env.now().after(CHECK_INTERVAL));
+            if self.env.now() >= next_check {
+                self.forget_ended().await;
+                next_check = self.env.now().after(CHECK_INTERVAL);
+            }
+            let tick = self.env.sleep_until(next_check);
             tokio::select! {
                 biased; // waiting uploads come before housekeeping
                 request = waiting.recv() => {
@@ -99,10 +108,11 @@ impl<E: Env> Task<E> {
 
     async fn begin(&mut self) -> Result<Upload, Fault> {
         let now = self.env.now();
-        let fresh = self
-            .open
-            .last()
-            .is_some_and(|last| now.since(last.opened) < AGE_MAX && !last.is_closing);
+        let fresh = self.open.last().is_some_and(|last| {
+            now.since(last.opened) < AGE_MAX
+                && self.since_renewal(last) < UNRENEWED_MAX
+                && !last.is_closing
+        });
         if !fresh {
             self.open().await?;
         }
@@ -115,6 +125,23 @@ impl<E: Env> Task<E> {
         Ok(Upload { owner, session: Arc::clone(&last.session), is_leased: false })
     }
 
+    fn since_renewal(&self, Open { renewed: (instant, wall), .. }: &Open) -> Duration {
+        let wall_ms = self.env.wall().as_unix_millis().saturating_sub(wall.as_unix_millis());
+        self.env.now().since(*instant).max(Duration::from_millis(wall_ms))
+    }
+
+    /// Drops the sessions that the cluster has ended. A failed request proves nothing, so this reads the state.
+    async fn forget_ended(&mut self) {
+        for index in (0..self.open.len()).rev() {
+            let Open { session, next, .. } = &self.open[index];
+            let unused = upload_in(session.id, *next);
+            let read = move |state: &dyn Source| query::upload_state(state, unused);
+            if self.meta.read(Freshness::Local, read).await == Ok(UploadState::Dead) {
+                self.open.remove(index);
+            }
+        }
+    }
+
     async fn open(&mut self) -> Result<(), Fault> {
         if self.open.len() >= SESSIONS_MAX {
             return Err(Fault::busy(
@@ -122,7 +149,7 @@ impl<E: Env> Task<E> {
                 CHECK_INTERVAL,
             ));
         }
-        let raft_id = self.meta.raft_id().0;
+        let (raft_id, renewed) = (self.meta.raft_id().0, (self.env.now(), self.env.wall()));
         let op = Op::OpenSession { raft_id, ttl_ms: millis(SESSION_TTL) };
         let Outcome::SessionOpened { session: id } =
             self.meta.propose(op, Actor::System, COMMIT_TIMEOUT).await?
@@ -139,7 +166,7 @@ impl<E: Env> Task<E> {
             session,
             next: 0,
             opened: now,
-            renewed: now,
+            renewed,
             used: now,
             is_pending: false,
             is_closing: false,
@@ -149,7 +176,7 @@ impl<E: Env> Task<E> {
 
     /// Starts renewing active sessions and closing idle ones.
     fn maintain(&mut self) {
-        let now = self.env.now();
+        let (now, wall) = (self.env.now(), self.env.wall());
         let newest = self.open.last().map(|open| open.session.id);
         for open in &mut self.open {
             let id = open.session.id;
@@ -159,7 +186,7 @@ impl<E: Env> Task<E> {
             }
             let idle = now.since(open.used);
             let is_over = idle >= IDLE_MAX || (Some(id) != newest && idle > Duration::ZERO);
-            let is_due = is_active && now.since(open.renewed) >= RENEW_EVERY;
+            let is_due = is_active && now.since(open.renewed.0) >= RENEW_EVERY;
             let (action, op) = if is_over {
                 (SessionAction::Close, Op::CloseSession { session: id })
             } else if is_due {
@@ -174,7 +201,7 @@ impl<E: Env> Task<E> {
             let meta = self.meta.clone();
             self.pending.push(Box::pin(async move {
                 let outcome = meta.propose(op, Actor::System, COMMIT_TIMEOUT).await;
-                (id, action, now, outcome.map(|_| ()))
+                (id, action, (now, wall), outcome.map(|_| ()))
             }));
         }
     }

@@ -15,6 +15,7 @@ pub mod operator;
 pub mod plan;
 mod redundancy;
 pub mod requests;
+pub mod returns;
 pub mod storage;
 pub mod texts;
 

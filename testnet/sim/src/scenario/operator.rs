@@ -66,7 +66,7 @@ pub const fn short_trash(name: BucketName) -> Op {
 }
 
 /// Creates a bucket with a [`short_trash`]. Returns whether that succeeded.
-pub(super) async fn create_bucket(host: &Host, name: BucketName) -> bool {
+pub async fn create_bucket(host: &Host, name: BucketName) -> bool {
     let Some(node) = host.node() else { return false };
     let propose = |op| node.meta().propose(op, Actor::User(UserName::admin()), TIMEOUT);
     propose(Op::CreateBucket { name: name.clone() }).await.is_ok()
