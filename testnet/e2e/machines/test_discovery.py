@@ -18,10 +18,15 @@ def is_ready(machine: Machine) -> bool:
 
 
 def test_renumbered_members(suite: Suite) -> None:
-    """All five get new addresses at once, and can then reach only their bootstrap peer, which is no member."""
+    """All five have had 100 addresses, and get new ones at once. They can then reach only their bootstrap peer."""
     internet = Internet(suite, loss_percent=0)
     hub = Home(internet, "hub").peers[0].host
     home = Home(internet, "ann", f"--bootstrap=/ip4/{hub.address}/tcp/{PEER_PORT}", size=5)
+    for number in range(100):
+        for verb in ("add", "delete"):
+            for index, machine in enumerate(home.peers):
+                machine.host.ip(f"address {verb} 2001:db8:{index}::1:{number}/128 dev eth0 nodad")
+            time.sleep(0.3 if verb == "add" else 0)
     # A new peer refreshes its routing table by itself, which would also find the others.
     time.sleep(10)
     for machine in home.peers:

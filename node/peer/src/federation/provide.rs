@@ -29,6 +29,9 @@ const FRESH_MAX: usize = META_EFFECTS_MAX;
 /// Attempts for an announcement that reaches no peer.
 const ATTEMPTS_MAX: u32 = 3;
 
+/// The pause before a new round, after an announcement has used up its attempts.
+const UNREACHED_PAUSE: Duration = Duration::from_secs(30);
+
 /// The next step of a round.
 enum RoundStep {
     /// Announce this root.
@@ -115,6 +118,11 @@ pub(crate) async fn provide<E: Env>(context: FederationContext<E>) {
                 context.metrics.roots_announced.inc_by(u64::from(announced));
                 if !announced && tries > 1 && fresh.len() < FRESH_MAX {
                     fresh.push_back((root, tries - 1));
+                } else if !announced {
+                    // Nobody can be reached, so the others would fail too. A later round repeats them all.
+                    fresh.clear();
+                    round_at = context.env.now().after(UNREACHED_PAUSE);
+                    round = ProvideRound::first(round_at);
                 }
             }
             change = effects.next() => match change {

@@ -29,12 +29,16 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(50);
 /// peer. The library also refreshes a small table when it gains a peer.
 const REFRESH_PERIOD: Duration = Duration::from_secs(600);
 
+/// The largest message. A response names 20 peers, and version 0.5 lists every address that each has had.
+const PACKET_BYTES_MAX: usize = 256 << 10;
+
 pub(in crate::net) type Kademlia = kad::Behaviour<ProviderStore>;
 
 pub(in crate::net) fn behaviour(local: PeerId) -> Kademlia {
     let mut config = kad::Config::new(KAD_PROTOCOL);
     config
         .set_query_timeout(QUERY_TIMEOUT)
+        .set_max_packet_size(PACKET_BYTES_MAX)
         .set_periodic_bootstrap_interval(Some(REFRESH_PERIOD))
         // Inspect records before storing them: only provider records are kept, and their addresses
         // are filtered.
@@ -46,6 +50,25 @@ pub(in crate::net) fn behaviour(local: PeerId) -> Kademlia {
     // In automatic mode, a peer serves no queries until it has a confirmed external address.
     kad.set_mode(Some(kad::Mode::Server));
     kad
+}
+
+/// Replaces a peer's addresses in the routing table with those that it has `reported`, and keeps the one
+/// that was `dialled`. The library never forgets one by itself.
+pub(super) fn set_addresses(
+    kad: &mut Kademlia,
+    peer: PeerId,
+    reported: &[Multiaddr],
+    dialled: Option<&Multiaddr>,
+) {
+    // The new ones come first, because removing the last address removes the peer.
+    for address in reported {
+        kad.add_address(&peer, address.clone());
+    }
+    for address in addresses_of(kad, peer).into_iter().map(without_peer) {
+        if !reported.contains(&address) && dialled != Some(&address) {
+            kad.remove_address(&peer, &address);
+        }
+    }
 }
 
 /// Returns a peer's addresses in the routing table, and those that responses to running queries have named.
@@ -101,5 +124,21 @@ impl Discovery {
                 self.providers.on_event(kad, sessions, own, event);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Multiaddr, PeerId, addresses_of, behaviour, set_addresses, without_peer};
+
+    #[tokio::test]
+    async fn only_the_reported_and_the_dialled_addresses_remain() {
+        let (mut kad, peer) = (behaviour(PeerId::random()), PeerId::random());
+        let address = |n| format!("/ip6/2001:db8::{n}/tcp/1").parse::<Multiaddr>().unwrap();
+        for number in 0..100 {
+            set_addresses(&mut kad, peer, &[address(number)], Some(&address(7)));
+        }
+        let kept = Vec::from_iter(addresses_of(&mut kad, peer).into_iter().map(without_peer));
+        assert_eq!(kept, [address(7), address(99)]);
     }
 }

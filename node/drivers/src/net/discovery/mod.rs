@@ -10,7 +10,7 @@
 //!    ticket, and those of members, which they save across restarts and gossip within the cluster.
 //! 2. On each connection, both sides report their addresses with libp2p's identify protocol.
 //!    [`Discovery::on_identified`] adds the [usable](super::addresses) ones to the address book in
-//!    `Sessions` and, if the peer supports Kademlia, to the routing table. A peer that is known only
+//!    `Sessions` and, if the peer supports Kademlia, replaces those in the routing table. A peer that is known only
 //!    for relaying leaves that table again.
 //! 3. [`kademlia`] refreshes that table periodically, and when a small table gains a peer. A
 //!    refresh asks known peers for the peers closest to this peer's id, and then to random ids.
@@ -41,15 +41,17 @@ mod provider_store;
 #[cfg(test)]
 mod provider_queries_test;
 
+use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use libp2p::swarm::{ConnectionId, DialError};
 use libp2p::{Multiaddr, PeerId, identify, mdns};
+use lru::LruCache;
 use node_runtime::env::NetEvent;
 use tracing::debug;
 
-use super::addresses::{best_contact, usable, usable_with_relays};
+use super::addresses::{best_contact, usable, usable_with_relays, without_peer};
 use super::behaviour::ShoalBehaviour;
 use super::identity::peer_from_libp2p;
 use super::transport::is_wrong_peer;
@@ -63,12 +65,16 @@ use provider_queries::ProviderQueries;
 /// Discovered peers are dialled only while fewer than this many dials are pending.
 const DISCOVERY_DIALS_MAX: u32 = 8;
 
+const DIALLED_MAX: NonZeroUsize = NonZeroUsize::new(1024).expect("1024 is not zero");
+
 type Swarm = libp2p::Swarm<ShoalBehaviour>;
 
 /// The state of discovery. The swarm task owns it, and supplies the events and the time.
 pub(super) struct Discovery {
     bootstrap: Bootstrap,
     dial_queue: DialQueue,
+    /// Where each peer was last reached. A peer behind a forwarded port does not report that address.
+    dialled: LruCache<PeerId, Multiaddr>,
     /// Shared with `RealNet`, which only reads it.
     overlay_peers: Arc<Mutex<OverlayPeers>>,
     pub(super) members: MemberLookups,
@@ -84,6 +90,7 @@ impl Discovery {
         Self {
             bootstrap: Bootstrap::new(bootstrap, now),
             dial_queue: DialQueue::new(),
+            dialled: LruCache::new(DIALLED_MAX),
             overlay_peers,
             members: MemberLookups::new(),
             providers: ProviderQueries::default(),
@@ -115,7 +122,16 @@ impl Discovery {
         }
     }
 
-    pub(super) fn on_connected(&mut self, connection: ConnectionId, peer: PeerId) {
+    /// `dialled` is the address of an outgoing connection.
+    pub(super) fn on_connected(
+        &mut self,
+        connection: ConnectionId,
+        peer: PeerId,
+        dialled: Option<Multiaddr>,
+    ) {
+        if let Some(address) = dialled {
+            self.dialled.put(peer, without_peer(address));
+        }
         self.bootstrap.reached(connection, peer);
         self.members.on_connected(&peer);
     }
@@ -149,9 +165,7 @@ impl Discovery {
         let addresses = usable_with_relays(info.listen_addrs);
         behaviour.sessions.add_addresses(peer, addresses.clone());
         if has_kademlia {
-            for address in &addresses {
-                behaviour.kad.add_address(&peer, address.clone());
-            }
+            kademlia::set_addresses(&mut behaviour.kad, peer, &addresses, self.dialled.peek(&peer));
         }
         let is_member = behaviour.sessions.admits(&peer);
         match best_contact(&addresses) {

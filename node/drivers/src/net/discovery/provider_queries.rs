@@ -84,7 +84,7 @@ impl ProviderQueries {
             }
             return;
         }
-        let kad::Event::OutboundQueryProgressed { id, result, step, .. } = event else { return };
+        let kad::Event::OutboundQueryProgressed { id, result, step, stats } = event else { return };
         if let QueryResult::GetProviders(Ok(GetProvidersOk::FoundProviders { providers, key })) =
             &result
             && let Some((_, found)) = self.lookups.iter().find(|(query, _)| *query == id)
@@ -104,9 +104,11 @@ impl ProviderQueries {
             self.lookups.retain(|(query, _)| *query != id);
             if let Some(at) = self.announcements.iter().position(|(query, _)| *query == id) {
                 let (_, done) = self.announcements.swap_remove(at);
+                // The library reports success even if it has reached nobody.
+                let is_received = matches!(result, QueryResult::StartProviding(Ok(_)))
+                    && stats.num_successes() > 0;
                 // The caller may have stopped waiting.
-                let _has_gone =
-                    done.send(matches!(result, QueryResult::StartProviding(Ok(_)))).is_err();
+                let _has_gone = done.send(is_received).is_err();
             }
         }
     }

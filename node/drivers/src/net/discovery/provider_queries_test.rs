@@ -33,3 +33,9 @@ async fn lookup_finds_an_announced_provider() {
     let own = async { provider.net.providers(name).recv().await };
     assert_eq!(within_deadline("the end of a search", own).await, None);
 }
+
+#[tokio::test]
+async fn an_announcement_that_reaches_nobody_has_failed() {
+    let alone = TestPeer::start(PeerOptions::default()).await;
+    assert!(!within_deadline("an announcement", alone.net.provide(ProviderKey([1; 32]))).await);
+}

@@ -67,9 +67,10 @@ impl SwarmTask {
                     endpoint.get_remote_address(),
                     Instant::now(),
                 );
+                let dialled = endpoint.is_dialer().then(|| endpoint.get_remote_address().clone());
                 self.parts.connections.insert(connection_id, peer_id, endpoint, Instant::now());
                 self.non_members.connected(peer_id);
-                self.discovery.on_connected(connection_id, peer_id);
+                self.discovery.on_connected(connection_id, peer_id, dialled);
                 self.count_connections();
                 if gossip::is_graylisted(&self.swarm.behaviour().gossip, &peer_id) {
                     self.disconnect_graylisted(peer_id);
