@@ -55,6 +55,7 @@ pub(crate) async fn send_unchecked(
     request: RequestBuilder,
     time_limit: Duration,
 ) -> Result<Response, EndpointError> {
+    peer.resolve().await?;
     match timeout(time_limit, request.send()).await {
         Ok(Ok(response)) => Ok(response),
         Ok(Err(error)) => Err(peer.request_failed(operation, &error)),

@@ -4,6 +4,7 @@
 mod bandwidth;
 mod blocks;
 mod failover;
+mod names;
 mod root;
 mod window;
 
@@ -237,6 +238,7 @@ fn http_client(builder: reqwest::ClientBuilder) -> Result<reqwest::Client, Fault
         // Proxy variables are meant for the web, not for cluster endpoints.
         .no_proxy()
         .redirect(reqwest::redirect::Policy::none())
+        .dns_resolver(Arc::new(names::Resolver))
         // `localhost` receives the local admin token, so DNS must not be able to redirect it.
         .resolve_to_addrs("localhost", &LOOPBACK)
         .user_agent(concat!("shoal/", env!("CARGO_PKG_VERSION")))
@@ -258,6 +260,13 @@ impl Endpoint {
             has_failed: AtomicBool::new(false),
             stale_reads: AtomicU64::new(0),
         }
+    }
+
+    /// Looks up the host's name, unless that has been done. Call it before a deadline starts.
+    pub(crate) async fn resolve(&self) -> Result<(), EndpointError> {
+        let Some(name) = self.url.domain().filter(|it| *it != "localhost") else { return Ok(()) };
+        let failed = |error| self.connection_error(&format!("look up {name}"), &error);
+        Box::pin(names::prepare(name)).await.map_err(failed)
     }
 
     fn probe_timeout(&self) -> Duration {

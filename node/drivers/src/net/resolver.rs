@@ -1,15 +1,19 @@
 //! Looks up host names with the system's resolver, for dials, meetings and diagnoses alike.
 //!
 //! The system reads its configuration for every lookup, so a name server that appears after the
-//! daemon has started is used at once.
+//! daemon has started is used at once. If its first name server is dead, every lookup takes seconds.
+//! A dial then uses the last answer, which the slow lookup replaces when it ends.
 
 #![expect(clippy::disallowed_methods, reason = "drivers use the real clock")]
 
 use std::net::IpAddr;
+use std::num::NonZeroUsize;
+use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use dns_lookup::LookupErrorKind;
 use futures::future::select_ok;
+use lru::LruCache;
 use node_runtime::env::Lookup;
 use tokio::sync::Semaphore;
 
@@ -23,6 +27,17 @@ const SECOND_LOOKUP_DELAY: Duration = Duration::from_secs(1);
 /// A lookup blocks a thread and cannot be cancelled. Strangers choose names too.
 static THREADS: Semaphore = Semaphore::const_new(32);
 
+/// How long a dial waits for a new answer if it has an earlier one.
+const PROMPT_TIMEOUT: Duration = Duration::from_millis(1500);
+
+const ANSWERS_MAX: NonZeroUsize = NonZeroUsize::new(256).expect("256 is not zero");
+
+fn last_answers() -> MutexGuard<'static, LruCache<String, Lookup>> {
+    static ANSWERS: LazyLock<Mutex<LruCache<String, Lookup>>> =
+        LazyLock::new(|| Mutex::new(LruCache::new(ANSWERS_MAX)));
+    ANSWERS.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
 pub(super) async fn look_up(name: &str) -> Lookup {
     first_answer([ask_system(name), ask_system(name)]).await
 }
@@ -31,11 +46,14 @@ async fn ask_system(name: &str) -> Lookup {
     let (name, permit) = (name.to_owned(), THREADS.acquire().await);
     let ask = move || {
         let _permit = permit;
-        match dns_lookup::lookup_host(&name).map(Vec::from_iter).map_err(|error| error.kind()) {
-            Ok(addresses) if !addresses.is_empty() => Lookup::Found(addresses),
-            Ok(_) | Err(LookupErrorKind::NoName | LookupErrorKind::NoData) => Lookup::Missing,
-            Err(_) => Lookup::Failed,
-        }
+        let answer =
+            match dns_lookup::lookup_host(&name).map(Vec::from_iter).map_err(|it| it.kind()) {
+                Ok(addresses) if !addresses.is_empty() => Lookup::Found(addresses),
+                Ok(_) | Err(LookupErrorKind::NoName | LookupErrorKind::NoData) => Lookup::Missing,
+                Err(_) => return Lookup::Failed,
+            };
+        last_answers().put(name, answer.clone());
+        answer
     };
     tokio::task::spawn_blocking(ask).await.unwrap_or(Lookup::Failed)
 }
@@ -60,17 +78,25 @@ pub(super) async fn addresses_of(host: &str) -> Vec<IpAddr> {
     if let Ok(ip) = host.parse() {
         return vec![ip];
     }
-    match look_up(host).await {
+    let last = last_answers().get(host).cloned().filter(|it| matches!(it, Lookup::Found(_)));
+    match answer_or(last, look_up(host)).await {
         Lookup::Found(addresses) => addresses,
         Lookup::Missing | Lookup::Failed => Vec::new(),
     }
+}
+
+/// Prefers a prompt answer to the `last` one.
+async fn answer_or(last: Option<Lookup>, lookup: impl Future<Output = Lookup>) -> Lookup {
+    let Some(last) = last else { return lookup.await };
+    let prompt = tokio::time::timeout(PROMPT_TIMEOUT, lookup).await;
+    prompt.ok().filter(|answer| *answer != Lookup::Failed).unwrap_or(last)
 }
 
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
 
-    use super::{Lookup, first_answer};
+    use super::{Lookup, answer_or, first_answer};
 
     #[tokio::test(start_paused = true)]
     async fn a_lost_query_does_not_hold_up_a_lookup() {
@@ -82,5 +108,8 @@ mod tests {
         assert_eq!(first_answer([lookup(5), lookup(0)]).await, found(0));
         assert_eq!(first_answer([lookup(5), lookup(60)]).await, found(5));
         assert_eq!(first_answer([lookup(60), lookup(60)]).await, Lookup::Failed);
+        assert_eq!(answer_or(None, lookup(5)).await, found(5));
+        assert_eq!(answer_or(Some(found(9)), lookup(5)).await, found(9));
+        assert_eq!(answer_or(Some(found(9)), lookup(1)).await, found(1));
     }
 }

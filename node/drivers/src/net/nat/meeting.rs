@@ -101,11 +101,10 @@ pub(in crate::net) fn public_hosts(addresses: &[Multiaddr]) -> Vec<String> {
 
 /// Returns the public addresses of `hosts`.
 pub(in crate::net) async fn resolve(hosts: &[String], port: u16) -> Vec<SocketAddr> {
-    let mut found = BTreeSet::new();
-    for host in hosts {
-        let addresses = resolver::addresses_of(host).await;
-        found.extend(addresses.into_iter().map(|ip| SocketAddr::new(ip, port)));
-    }
+    let answers =
+        futures::future::join_all(hosts.iter().map(|it| resolver::addresses_of(it))).await;
+    let mut found =
+        BTreeSet::from_iter(answers.concat().into_iter().map(|ip| SocketAddr::new(ip, port)));
     found
         .retain(|at| is_public_ip(at.ip()) && !at.ip().is_unspecified() && !at.ip().is_multicast());
     found.into_iter().take(TARGETS_MAX).collect()
