@@ -22,6 +22,8 @@ use super::file_system::is_missing;
 
 const FORMAT: &str = "format";
 const CLUSTER_ID: &str = "cluster-id";
+/// An empty file with which setup lets a new peer create a cluster.
+const NEW_CLUSTER: &str = "new-cluster";
 
 /// How long to wait before retrying a failed update.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
@@ -89,6 +91,23 @@ pub(super) fn check_no_cluster(dir: &Path) -> anyhow::Result<()> {
     )
 }
 
+/// Lets the peer of a machine that is being set up create a cluster in `dir`.
+pub(super) fn permit_founding(dir: &Path) -> anyhow::Result<()> {
+    fs::write(dir.join(NEW_CLUSTER), "")
+        .with_context(|| format!("cannot write to {}", dir.display()))
+}
+
+/// Refuses to found a cluster on a machine that setup has configured, unless setup has asked for that.
+pub(super) fn check_founding(dir: &Path, config_file: Option<&Path>) -> anyhow::Result<()> {
+    if config_file.is_some_and(super::setup::has_written) && !dir.join(NEW_CLUSTER).try_exists()? {
+        bail!(
+            "this machine has been set up, but its data directory {} is empty. Mount its disk. If the disk is lost, join the cluster again with `shoald setup --join TICKET`, or restore it with `shoald recover`. To create a new cluster, run `shoald setup --cluster NAME`. Nothing was changed",
+            dir.display()
+        );
+    }
+    Ok(())
+}
+
 /// Raises the format to at least `level`.
 pub(super) fn raise(dir: &Path, level: FeatureLevel) -> anyhow::Result<()> {
     if check(dir)?.is_none_or(|recorded| recorded < level) {
@@ -103,7 +122,10 @@ pub(crate) fn record(dir: &Path, cluster: ClusterId, level: FeatureLevel) -> any
     if read(dir, CLUSTER_ID)? != Some(cluster.to_string()) {
         write_atomically(dir, CLUSTER_ID, format!("{cluster}\n").as_bytes())?;
     }
-    Ok(())
+    match fs::remove_file(dir.join(NEW_CLUSTER)) {
+        Err(error) if !is_missing(&error) => Err(error.into()),
+        Ok(()) | Err(_) => Ok(()),
+    }
 }
 
 /// Brings the files up to date with the peer's metadata.

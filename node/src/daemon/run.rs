@@ -47,7 +47,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(40);
 /// Any startup error, a disk failure or a panicked task.
 pub(crate) async fn run(config: Config, config_file: Option<&Path>) -> anyhow::Result<()> {
     let settings = &config.settings;
-    let encryption = Box::pin(startup::check_directories(&config)).await?;
+    let encryption = Box::pin(startup::check_directories(&config, config_file)).await?;
     let budget = FileBudget::acquire(config.s3.address != S3Address::Off, config.website.is_some());
     let certificate = https::watch(config.tls.as_ref()).await?;
 

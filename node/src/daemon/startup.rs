@@ -1,5 +1,7 @@
 //! The stages that start a peer's disk, network and node. [`super::run`] calls them in order.
 
+use std::path::Path;
+
 use anyhow::{Context, bail};
 use node_api::config::{Config, Settings};
 use node_api::token;
@@ -31,7 +33,10 @@ const CLUSTERS_MAX: usize = 10_000;
 const MEMORY_BYTES_MAX: usize = 1 << 30;
 
 /// Checks that the directories fit the configuration. A joining peer adopts the disks it finds.
-pub(super) async fn check_directories(config: &Config) -> anyhow::Result<Encryption> {
+pub(super) async fn check_directories(
+    config: &Config,
+    config_file: Option<&Path>,
+) -> anyhow::Result<Encryption> {
     let settings = &config.settings;
     format::check(&settings.data_dir)?;
     let encryption = Encryption::check(config)?;
@@ -43,6 +48,10 @@ pub(super) async fn check_directories(config: &Config) -> anyhow::Result<Encrypt
     }
     blocks_dir::check(config)?;
     check_peer_exists(config)?;
+    if settings.join.is_none() && !blocks_dir::holds_a_peer(&settings.data_dir) {
+        format::check_no_cluster(&settings.data_dir)?;
+        format::check_founding(&settings.data_dir, config_file)?;
+    }
     Ok(encryption)
 }
 

@@ -231,6 +231,20 @@ fn an_edited_configuration_is_used_as_it_is() {
 }
 
 #[test]
+fn an_empty_data_directory_founds_a_cluster_only_on_request() {
+    let home = founder();
+    let cluster = home.read(CLUSTER_ID);
+    home.kill();
+    fs::rename(home.path("data/shoal"), home.path("unmounted")).unwrap();
+    fs::create_dir(home.path("data/shoal")).unwrap();
+    let start = home.shoald().arg("--config").arg(home.path(CONFIG)).output().unwrap();
+    assert!(String::from_utf8_lossy(&start.stderr).contains("Mount its disk"), "{start:?}");
+    home.assert_refused(&[], "Mount its disk");
+    home.set_up(FOUND);
+    assert_ne!(home.read(CLUSTER_ID), cluster);
+}
+
+#[test]
 fn existing_data_keeps_its_cluster() {
     let other = founder();
     let home = founder();

@@ -39,6 +39,11 @@ pub(super) fn read(machine: &Machine) -> anyhow::Result<Option<Table>> {
     Ok(is_edited.then_some(settings))
 }
 
+/// Returns whether setup has created a configuration file.
+pub(in crate::daemon) fn has_written(path: &Path) -> bool {
+    fs::read_to_string(path).is_ok_and(|text| text.contains(HEADER.trim_end()))
+}
+
 /// Returns the active settings of the package's template.
 pub(super) fn template(machine: &Machine) -> Table {
     Table::from_iter([

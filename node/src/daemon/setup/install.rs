@@ -30,6 +30,7 @@ pub(super) fn plan(machine: &Machine, request: &SetupRequest) -> anyhow::Result<
         flags.insert("upnp".into(), questions::ask_upnp()?.into());
     }
     settings::normalise(machine, &file, &mut flags)?;
+    let asks_to_found = flags.contains_key("cluster");
     let membership = take_membership(machine, &file, &mut flags)?;
 
     let (config, config_step) = if is_new_file {
@@ -57,6 +58,10 @@ pub(super) fn plan(machine: &Machine, request: &SetupRequest) -> anyhow::Result<
         "the data directory {} does not exist; mount its disk, or create it for a new peer",
         data_dir.display()
     );
+    let founds = is_new_peer && config.settings.join.is_none();
+    if founds && !asks_to_found {
+        format::check_founding(data_dir, Some(&machine.config_file))?;
+    }
     let is_running = service::is_running(machine);
     checks::check_startable(machine, &config, is_running)?;
     if is_new_file || is_new_peer {
@@ -64,6 +69,7 @@ pub(super) fn plan(machine: &Machine, request: &SetupRequest) -> anyhow::Result<
     }
 
     let mut plan = Plan::new(config.clone());
+    plan.founds = founds;
     plan.confirmation = has_asked.then_some(Confirmation::Continue);
     if machine.account().is_err() {
         plan.steps.push(Step::CreateUser);

@@ -37,6 +37,7 @@ use super::print_line;
 use machine::Machine;
 
 pub(crate) use config_file::InvalidSettings;
+pub(super) use config_file::has_written;
 pub(crate) use request::{SetupRequest, command};
 
 /// Runs the command.

@@ -12,7 +12,7 @@ use super::machine::{Machine, output_of};
 use super::questions::Confirmation;
 use super::service::{self, Service};
 use super::{account, config_file, files, lost_files, wait};
-use crate::daemon::print_line;
+use crate::daemon::{format, print_line};
 
 pub(super) enum Step {
     CreateUser,
@@ -50,11 +50,13 @@ pub(super) struct Plan {
     pub(super) steps: Vec<Step>,
     pub(super) notes: Vec<String>,
     pub(super) confirmation: Option<Confirmation>,
+    /// Whether the peer creates a cluster when it starts.
+    pub(super) founds: bool,
 }
 
 impl Plan {
     pub(super) fn new(config: Config) -> Self {
-        Self { config, steps: Vec::new(), notes: Vec::new(), confirmation: None }
+        Self { config, steps: Vec::new(), notes: Vec::new(), confirmation: None, founds: false }
     }
 
     /// Adds the steps that leave the peer running and ready. Stopping it before the first change
@@ -94,6 +96,9 @@ impl Plan {
         }
         let mut service = Service::new(machine, &self.config.settings.data_dir);
         for step in &self.steps {
+            if self.founds && matches!(step, Step::Start) {
+                format::permit_founding(&self.config.settings.data_dir)?;
+            }
             let outcome = step.apply(machine, &self.config, &mut service);
             if outcome.is_err() {
                 print_line("Setup did not finish. Fix the problem below, and run it again.")?;
