@@ -43,6 +43,9 @@ async fn a_repeated_completion_checks_the_customer_key() {
         let repeated = complete(key).expect(200).await;
         assert_eq!(repeated.body, first.body, "{name}");
         assert_eq!(repeated.headers.get(KEY_MD5), first.headers.get(KEY_MD5), "{name}");
+
+        s3.request(&format!("DELETE /box/{name}?uploadId={id}")).expect(204).await;
+        assert_eq!(s3.with(&format!("GET /box/{name}"), key).expect(200).await.body, "content");
     }
 }
 

@@ -83,7 +83,7 @@ fn a_request_is_a_signed_s3_event_message() {
         "eventTime": "2026-01-01T00:00:00.123Z",
         "eventName": "ObjectCreated:Put",
         "userIdentity": { "principalId": "bob" },
-        "requestParameters": { "sourceIPAddress": "" },
+        "requestParameters": { "sourceIPAddress": "s3.amazonaws.com" },
         "responseElements": { "x-amz-request-id": "0000000000000067", "x-amz-id-2": "" },
         "s3": {
             "s3SchemaVersion": "1.0",

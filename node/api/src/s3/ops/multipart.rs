@@ -225,6 +225,12 @@ pub(in crate::s3) async fn abort(
 ) -> Result<AbortMultipartUploadOutput> {
     let name = call.name(&input.key)?;
     let id = fields::upload_id(&input.upload_id)?;
-    call.commit(S3Op::AbortMultipart { name, id }, None).await?;
+    if let Err(failure) = call.commit(S3Op::AbortMultipart { name: name.clone(), id }, None).await {
+        // Amazon accepts the abort of a completed upload, and leaves its object alone.
+        let read = move |state: &dyn Source, _| Ok(query::completed(state, &name, id)?.is_some());
+        if !matches!(call.read(read).await, Ok(true)) {
+            return Err(failure);
+        }
+    }
     Ok(AbortMultipartUploadOutput::default())
 }

@@ -78,7 +78,8 @@ fn record(event: &Event) -> Value {
     if let Some(version) = event.version {
         object["versionId"] = version.to_string().into();
     }
-    let source = event.source.map(|address| address.to_string()).unwrap_or_default();
+    // Amazon gives this name for an event without a client, and validators accept no other.
+    let source = event.source.map_or_else(|| "s3.amazonaws.com".into(), |it| it.to_string());
     let mut record = json!({
         "eventVersion": "2.1",
         "eventSource": "aws:s3",
