@@ -41,7 +41,8 @@ pub(super) fn new_api(
     disk.register_metrics(&mut registry);
     registry.register_collector(Box::new(node_drivers::env::HashedBytes));
     let (stopping, private_metrics) = (AtomicBool::new(false), config.settings.private_metrics);
-    Arc::new(Api { node: node.clone(), registry, stopping, private_metrics })
+    let transfers_max = super::machine_memory::budget(config).transfers_max;
+    Arc::new(Api { node: node.clone(), registry, stopping, private_metrics, transfers_max })
 }
 
 /// Starts the servers. Returns the token that stops them, and a task that ends once they have.

@@ -16,6 +16,8 @@ use super::session_store::SecretHash;
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Holder {
     User(UserName),
+    /// A user's transfers. One client alone uses many, so the share is larger.
+    Transfers(UserName),
     /// See [`super::client::network_of`].
     Address(Option<IpAddr>),
     /// A share link, a public bucket or a CID.
@@ -30,7 +32,7 @@ impl Holder {
     const fn weight(&self) -> usize {
         match self {
             Self::User(_) | Self::Visit(..) => 1,
-            Self::Address(_) | Self::Link(_) => 3,
+            Self::Transfers(_) | Self::Address(_) | Self::Link(_) => 3,
         }
     }
 

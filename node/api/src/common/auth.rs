@@ -24,7 +24,7 @@ use super::client::context_of;
 use super::passwords::Attempt;
 use super::problem::{self, Failure};
 use super::session_store::{LocalSession, SecretHash};
-use super::{Api, Services, cookie};
+use super::{Api, Services, body, cookie};
 use crate::monitor::outage_reason;
 use crate::token;
 
@@ -332,9 +332,17 @@ async fn authenticate(
     let response = match (credential.caller(api, services, attempts).await, credential) {
         (Ok(Some(caller)), _) => {
             let caller = caller.with_context(context_of(request.extensions()));
+            let admitted =
+                services.transfers.admit(&caller.user().name, request.method(), request.headers());
             request.extensions_mut().insert(caller);
             request.extensions_mut().insert(credential);
-            next.run(request).await
+            match admitted {
+                Ok(admitted) => admitted.respond(next.run(request).await)?,
+                Err(busy) => {
+                    drop(body::pieces(api.node.env().clone(), request.into_body()));
+                    return Err(busy.into());
+                }
+            }
         }
         (Ok(None), Credential::Socket) => unauthorized("the cluster has no active administrator"),
         (Ok(None), Credential::Token(_)) => unauthorized(INVALID_TOKEN),

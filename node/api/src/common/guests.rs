@@ -88,12 +88,12 @@ pub(crate) struct GuestLimits {
 }
 
 impl GuestLimits {
-    pub(crate) fn new(bytes_per_second: u64) -> Self {
+    pub(crate) fn new(bytes_per_second: u64, transfers_max: usize) -> Self {
         Self {
             requests: RateLimiter::new(REQUESTS_PER_SECOND),
             request_shares: Mutex::new(LruCache::sparse(REQUEST_SHARES_MAX)),
             bytes: Arc::new(RateLimiter::new(bytes_per_second)),
-            slots: Allowance::new(DOWNLOADS_MAX),
+            slots: Allowance::new(DOWNLOADS_MAX.min(transfers_max / 2)),
         }
     }
 
@@ -185,7 +185,7 @@ mod tests {
 
     #[test]
     fn a_flood_of_requests_leaves_some_for_other_links_and_addresses() {
-        let limits = GuestLimits::new(1);
+        let limits = GuestLimits::new(1, 256);
         let admitted = |address: &str, link| {
             let guest = Guest::new(address.parse().ok(), link);
             (0..2000).filter(|_| limits.count_request(&guest, Instant::from_millis(60_000))).count()

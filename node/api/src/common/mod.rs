@@ -24,6 +24,7 @@ pub(crate) mod route;
 pub(crate) mod session_store;
 pub(crate) mod space;
 mod throttle;
+pub(crate) mod transfers;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -41,6 +42,7 @@ use cookie::CookieNames;
 use guests::GuestLimits;
 use passwords::Passwords;
 use session_store::SessionStore;
+use transfers::Transfers;
 
 /// Backups served at once. Each holds a frozen view, and Raft needs the others for its snapshots.
 const BACKUPS_MAX: usize = 1;
@@ -59,6 +61,8 @@ pub struct Api {
     pub stopping: AtomicBool,
     /// Whether `/healthz`, `/readyz` and `/metrics` require a token.
     pub private_metrics: bool,
+    /// How many transfers of clients the machine's memory holds.
+    pub transfers_max: usize,
 }
 
 impl Api {
@@ -75,6 +79,7 @@ impl Api {
 pub(crate) struct Services {
     pub(crate) monitor: Monitor,
     pub(crate) guests: GuestLimits,
+    pub(crate) transfers: Transfers,
     pub(crate) meetings: meetings::Meetings,
     sessions: Mutex<SessionStore>,
     pub(crate) cookie_names: CookieNames,
@@ -91,7 +96,8 @@ impl Services {
         let is_stopping = move || weak.upgrade().is_none_or(|api| api.is_stopping());
         Self {
             monitor: Monitor::start(api.node.clone(), facts, is_stopping),
-            guests: GuestLimits::new(guest_rate),
+            guests: GuestLimits::new(guest_rate, api.transfers_max),
+            transfers: Transfers::new(api.transfers_max),
             meetings: meetings::Meetings::default(),
             sessions: Mutex::default(),
             cookie_names: CookieNames::new(api.node.cluster(), api.node.peers().view().own()),

@@ -151,6 +151,7 @@ async fn dispatch(
         let detail = "sign in with your user name, and your password or a token; with single sign-on, first sign in again in the console";
         return Err(DavError::Status(StatusCode::UNAUTHORIZED, detail.to_owned()));
     };
+    let admitted = services.transfers.admit(&caller.user().name, &parts.method, &parts.headers)?;
     let request = Arc::new(DavRequest::new(parts, caller, api.node.env().wall())?);
     let call = Call { api, services, request }.prepared().await?;
     if method == "PUT" {
@@ -173,7 +174,7 @@ async fn dispatch(
         "COPY" | "MOVE" => detach(transfer::serve(call.clone()).boxed()),
         _ => return Ok(capabilities()),
     };
-    work.await
+    Ok(admitted.respond(work.await?)?)
 }
 
 /// Runs a change of several commands to its end, even if the client gives up. A timeout would

@@ -18,6 +18,7 @@ use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::graceful::{GracefulShutdown, Watcher};
 use hyper_util::service::TowerToHyperService;
+use protocol_base::limits::UNREAD_MAX;
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::policy::Network;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -190,6 +191,11 @@ async fn negotiate(
 ) -> io::Result<Either<TcpStream, Box<TlsStream<TcpStream>>>> {
     if let Err(error) = stream.set_nodelay(true) {
         debug!(err = %error, "cannot set TCP_NODELAY");
+    }
+    // The kernel then also ends a connection whose client has stopped reading, which frees its buffers.
+    let unread_ms = u32::try_from(UNREAD_MAX.as_millis()).unwrap_or(u32::MAX);
+    if let Err(error) = rustix::net::sockopt::set_tcp_user_timeout(&stream, unread_ms) {
+        debug!(err = %error, "cannot set TCP_USER_TIMEOUT");
     }
     let Some(tls) = tls else { return Ok(Either::Left(stream)) };
     let handshake = async {

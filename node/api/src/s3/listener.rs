@@ -27,6 +27,7 @@ use super::intake::{self, Reservation};
 use super::{auth, call, cross_origin, events, form, render, wanted};
 use crate::common::allowance::Claim;
 use crate::common::guests::Guest;
+use crate::common::transfers::UserRequest;
 use crate::common::{Api, Services, body};
 
 /// The shortest time between two warnings about signatures, so that clients cannot flood the log.
@@ -76,6 +77,8 @@ struct Exchange {
     cors: HeaderMap,
     /// The slot of an anonymous request.
     guest_slot: Option<Claim>,
+    /// A signed request's place among its user's transfers.
+    admitted: Option<UserRequest>,
 }
 
 /// A response extension with the download slot of an anonymous read.
@@ -121,7 +124,14 @@ async fn serve(State(listener): State<Arc<Listener>>, request: Request) -> Respo
     let id = request.extensions().get::<RequestId>().cloned();
     let operation = request.extensions().get::<OperationName>().cloned().unwrap_or_default();
     let mut exchange = Exchange::default();
-    let response = Box::pin(listener.handle(request, &mut exchange)).await;
+    let mut response = Box::pin(listener.handle(request, &mut exchange)).await;
+    // The other responses are documents, which `amend` may rewrite.
+    if let Some(admitted) = exchange.admitted.filter(|_| operation.get() == Some("GetObject")) {
+        response = response.and_then(|response| match response.status().is_success() {
+            true => Ok(admitted.respond(response.map(Body::new))?.map(s3s::Body::http_body_unsync)),
+            false => Ok(response),
+        });
+    }
     let mut response = match response.or_else(|error| error.0.to_http_response()) {
         Ok(response) if response.status().as_u16() >= 400 => {
             listener.amend_error(response, id, exchange.guest_slot.take().is_some())
@@ -177,6 +187,9 @@ impl Listener {
                 if events::is_requested(&head) {
                     return self.streams.open(&parts, received, signature.access_key()).await;
                 }
+                let user = &caller.principal.user().name;
+                exchange.admitted =
+                    Some(self.services.transfers.admit(user, &parts.method, &parts.headers)?);
                 parts.extensions.insert(caller);
                 let decoder = BodyDecoder::of_request(&head, signer)?;
                 intake::prepare(env, &head, &received, pieces, decoder, &mut reservation).await?

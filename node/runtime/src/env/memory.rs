@@ -1,6 +1,8 @@
 //! Divides the `memory` setting among the daemon's caches and buffers, and the rest of the machine's
 //! memory among its decoders.
 
+use protocol_base::limits::TRANSFERS_MAX;
+
 const MIB: u64 = 1 << 20;
 
 /// Code, thread stacks, connections, and the small queues and caches that have a fixed size.
@@ -26,6 +28,11 @@ const RESERVED_BYTES: u64 = (2 * 19 + 32 + 192) * MIB;
 const IMAGE_BYTES_MIN: u32 = 64 << 20;
 const IMAGE_BYTES_MAX: u32 = 128 << 20;
 
+/// What the transfer of a stalled client holds, with the buffers of its socket.
+const STALLED_TRANSFER_BYTES: u64 = 4 * MIB;
+/// Enough for one client at full speed.
+const TRANSFERS_MIN: u64 = 64;
+
 /// The size of each cache and buffer, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemoryBudget {
@@ -45,6 +52,8 @@ pub struct MemoryBudget {
     pub image_bytes: u32,
     /// Child processes, and the files that the daemon holds for them. It is not part of the total.
     pub sandbox_bytes: u64,
+    /// How many transfers of clients fit into the rest of the machine's memory, even if all stall.
+    pub transfers_max: usize,
 }
 
 impl MemoryBudget {
@@ -63,14 +72,22 @@ impl MemoryBudget {
         Self::divide(Self::TOTAL_BYTES_MIN)
     }
 
-    /// Fits decoding into what the total leaves of `machine_bytes`, and into half of the machine.
+    /// Fits transfers and decoding into what the total leaves of `machine_bytes`. Decoding gets at most
+    /// half of the machine.
     #[must_use]
     pub fn on_machine(self, machine_bytes: u64) -> Self {
         let spare = machine_bytes.saturating_sub(self.total_bytes.saturating_add(RESERVED_BYTES));
         let decoding = spare.min(machine_bytes / 2);
         let image_bytes = u32::try_from(decoding / 8).unwrap_or(u32::MAX);
         let image_bytes = image_bytes.clamp(IMAGE_BYTES_MIN, IMAGE_BYTES_MAX);
-        Self { image_bytes, sandbox_bytes: decoding.saturating_sub(image_bytes.into()), ..self }
+        let transfers = machine_bytes.saturating_sub(self.total_bytes) / STALLED_TRANSFER_BYTES;
+        let transfers = usize::try_from(transfers.max(TRANSFERS_MIN)).unwrap_or(usize::MAX);
+        Self {
+            image_bytes,
+            sandbox_bytes: decoding.saturating_sub(image_bytes.into()),
+            transfers_max: self.transfers_max.min(transfers),
+            ..self
+        }
     }
 
     fn divide(total_bytes: u64) -> Self {
@@ -91,6 +108,7 @@ impl MemoryBudget {
             transfer_bytes: u32::try_from(transfers).unwrap_or(u32::MAX),
             image_bytes: IMAGE_BYTES_MAX,
             sandbox_bytes: u64::MAX,
+            transfers_max: TRANSFERS_MAX as usize,
         }
     }
 }
@@ -123,15 +141,18 @@ mod tests {
     }
 
     #[test]
-    fn decoding_gets_what_the_machine_has_left() {
+    fn decoding_and_transfers_get_what_the_machine_has_left() {
         for (total, machine, expected) in [
-            (256, 1024, (64, 442)),
-            (512, 1024, (64, 186)),
-            (256, 512, (64, 0)),
-            (256, 8192, (128, 3968)),
+            (256, 1024, (64, 442, 192)),
+            (512, 1024, (64, 186, 128)),
+            (256, 512, (64, 0, 64)),
+            (256, 8192, (128, 3968, 256)),
         ] {
             let budget = MemoryBudget::new(total << 20).unwrap().on_machine(machine << 20);
-            assert_eq!((budget.image_bytes >> 20, budget.sandbox_bytes >> 20), expected);
+            assert_eq!(
+                (budget.image_bytes >> 20, budget.sandbox_bytes >> 20, budget.transfers_max),
+                expected
+            );
         }
     }
 
