@@ -260,6 +260,7 @@ impl Download {
                 for cid in cids {
                     self.fail_get(cid, peer, Kind::Unavailable, &mut call);
                 }
+                self.fetches.values_mut().for_each(|fetch| fetch.mark_offline(peer));
             }
             DownloadInput::Taken { bytes } => {
                 self.bytes_untaken = self.bytes_untaken.saturating_sub(u64::from(bytes));

@@ -201,6 +201,13 @@ impl Fetch {
         None
     }
 
+    /// Makes `peer` a last resort for the rest of the pass.
+    pub(super) fn mark_offline(&mut self, peer: PeerId) {
+        for slot in self.slots.iter_mut().filter(|slot| slot.candidate.peer == peer) {
+            slot.candidate.usable = false;
+        }
+    }
+
     fn answer(&mut self, peer: PeerId, state: ReadState) {
         if let Some(slot) = self.slots.iter_mut().find(|slot| slot.candidate.peer == peer) {
             slot.state = state;

@@ -7,9 +7,10 @@
 
 mod fragments;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::Future;
 use std::pin::Pin;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::{AbortHandle, Abortable};
@@ -36,6 +37,9 @@ const PIECES_MAX: usize = 1;
 
 /// Concurrent read repairs per download.
 const REPAIRS_MAX: usize = 8;
+
+/// How often a download that waits for replicas checks whether they are still online.
+const LIVENESS_INTERVAL: Duration = Duration::from_millis(250);
 
 type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
@@ -184,6 +188,8 @@ async fn start<E: Env>(
         gets: FuturesUnordered::new(),
         repairs: FuturesUnordered::new(),
         aborts: BTreeMap::new(),
+        online_sources: BTreeSet::new(),
+        liveness_at: context.env.now().after(LIVENESS_INTERVAL),
         coded: CodedReads::default(),
         ready: VecDeque::new(),
         opened: Some(opened),
@@ -239,6 +245,9 @@ struct DownloadTask<E: Env> {
     gets: FuturesUnordered<BoxFuture<DownloadEvent>>,
     repairs: FuturesUnordered<BoxFuture<()>>,
     aborts: BTreeMap<(Cid, PeerId), AbortHandle>,
+    /// The peers that were online when this download last asked them, and when to check that again.
+    online_sources: BTreeSet<PeerId>,
+    liveness_at: Instant,
     coded: CodedReads,
     ready: VecDeque<Bytes>,
     opened: Option<oneshot::Sender<Result<u64, Fault>>>,
@@ -290,6 +299,7 @@ impl<E: Env> DownloadTask<E> {
                 break;
             }
             let deadline = self.machine.next_deadline(&self.context.pace());
+            let deadline = deadline.map(|at| at.min(self.liveness_at));
             let idle_deadline = self.unread_since.after(UNREAD_MAX);
             tokio::select! {
                 biased; // stop if the consumer left; deliver to free memory; then receive
@@ -320,6 +330,7 @@ impl<E: Env> DownloadTask<E> {
                     return;
                 }
                 () = self.context.env.sleep_until(deadline.unwrap_or_default()), if deadline.is_some() => {
+                    self.leave_offline_sources();
                     self.step(DownloadInput::Tick);
                 }
             }
@@ -378,6 +389,17 @@ impl<E: Env> DownloadTask<E> {
         }
     }
 
+    /// Turns to other replicas once the failure detector suspects a source. The connection to a
+    /// suspended machine stays open, so its requests would otherwise wait for their timeout.
+    fn leave_offline_sources(&mut self) {
+        self.liveness_at = self.context.env.now().after(LIVENESS_INTERVAL);
+        let view = self.context.peers.view();
+        for peer in Vec::from_iter(self.online_sources.extract_if(.., |it| !view.is_online(*it))) {
+            self.aborts.extract_if(.., |(_, of), _| *of == peer).for_each(|(_, it)| it.abort());
+            self.step(DownloadInput::PeerLost(peer));
+        }
+    }
+
     /// Returns the root and the block that could not be read. A bare root is excluded, because it
     /// may not exist at all or belong to another cluster.
     fn needed_block(&self) -> Option<(Root, Cid)> {
@@ -426,6 +448,7 @@ impl<E: Env> DownloadTask<E> {
     fn get(&mut self, cid: Cid, peer: PeerId) {
         let (abort, registration) = AbortHandle::new_pair();
         self.aborts.insert((cid, peer), abort);
+        self.online_sources.extend(self.context.peers.view().is_online(peer).then_some(peer));
         self.context.metrics.block_requests.inc();
         let context = self.context.clone();
         let stored = self.stored_as(cid);
