@@ -62,7 +62,6 @@ pub(super) struct MachineView {
     rows: Arc<RowCache>,
     stall_timer: StallTimer,
     retention: LogRetention,
-    started_empty: bool,
 }
 
 impl MachineView {
@@ -102,10 +101,6 @@ impl MachineView {
 
     pub(super) fn retention(&self) -> &LogRetention {
         &self.retention
-    }
-
-    pub(super) fn started_empty(&self) -> bool {
-        self.started_empty
     }
 
     pub(super) fn feed(&self) -> &ChangeFeed {
@@ -182,7 +177,6 @@ impl<E: Env> Machine<E> {
             rows: Arc::new(RowCache::new()),
             stall_timer: StallTimer::default(),
             retention,
-            started_empty: count == 0,
         };
         view.rows.set_current_generation(Some(progress.generation));
         Ok(Self {

@@ -47,9 +47,4 @@ impl<E: Env> Meta<E> {
             self.env().sleep_until(start).await;
         }
     }
-
-    /// Returns whether this peer started without metadata, as a joining one does.
-    pub fn started_empty(&self) -> bool {
-        self.machine().started_empty()
-    }
 }

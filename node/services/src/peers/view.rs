@@ -51,6 +51,18 @@ impl View {
         self.excused.contains(&peer)
     }
 
+    /// Returns whether a peer is excused and off.
+    #[must_use]
+    pub fn is_resting(&self, peer: PeerId) -> bool {
+        self.is_excused(peer) && !self.is_online(peer)
+    }
+
+    /// Returns whether placement treats a peer as regularly off.
+    #[must_use]
+    pub fn is_part_time(&self, peer: PeerId) -> bool {
+        self.placement.topology().part_time().contains(&peer)
+    }
+
     /// Returns this peer's id.
     #[must_use]
     pub fn own(&self) -> PeerId {
@@ -84,6 +96,31 @@ impl View {
     #[must_use]
     pub fn assigned(&self, cid: &Cid) -> Vec<PeerId> {
         assigned(&self.placement, cid)
+    }
+
+    /// Returns whether the current placement and all earlier ones assign a block to `peer`.
+    #[must_use]
+    pub fn was_always_assigned(&self, cid: &Cid, peer: PeerId) -> bool {
+        self.earlier.iter().chain([&self.placement]).all(|it| assigned(it, cid).contains(&peer))
+    }
+
+    /// Like [`Self::assigned`], with an online substitute for each offline peer, as far as there are any.
+    ///
+    /// Substitutes that are always on come first, so that the block stays readable at night.
+    #[must_use]
+    pub fn assigned_online(&self, cid: &Cid) -> Vec<PeerId> {
+        let assigned = self.assigned(cid);
+        let mut holders = Vec::from_iter(assigned.iter().copied().filter(|it| self.is_online(*it)));
+        while holders.len() < assigned.len() {
+            let spares = self.candidates(cid).into_iter().filter(|it| it.usable).map(|it| it.peer);
+            let spare = spares.filter(|it| !holders.contains(it)).min_by_key(|spare| {
+                let in_zone = holders.iter().filter(|it| self.is_same_zone(**it, *spare));
+                (self.is_part_time(*spare), in_zone.count())
+            });
+            let Some(spare) = spare else { break };
+            holders.push(spare);
+        }
+        holders
     }
 
     /// Returns how many peers should hold a block or a fragment key. Unlike the number of replicas,

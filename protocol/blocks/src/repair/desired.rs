@@ -152,6 +152,9 @@ impl ReplicaAssignment {
 
 /// Returns a substitute for each replaced replica. They are the next peers in rank order,
 /// preferring zones that have no replica yet.
+///
+/// A part-time peer that is off cannot substitute. If a zone's server dies at night, a server in another
+/// zone therefore takes its copies, and the zone's desktop takes them in the morning.
 fn substitutes_of(placement: &Placement, partition: Partition, scope: &Scope) -> Vec<PeerId> {
     let is_replaced = |peer: &PeerId| scope.is_replaced(*peer);
     if !placement.replica_set(partition).any(|peer| is_replaced(&peer)) {
@@ -164,8 +167,10 @@ fn substitutes_of(placement: &Placement, partition: Partition, scope: &Scope) ->
     let stayed = peers.len();
     let count = placement.replica_set(partition).len();
     let ranked = placement.ranked(partition, topology.peers().len());
-    let mut spares: Vec<PeerId> =
-        ranked.into_iter().skip(count).filter(|peer| !is_replaced(peer)).collect();
+    let is_resting =
+        |peer: &PeerId| scope.absent.contains_key(peer) && topology.part_time().contains(peer);
+    let mut spares: Vec<PeerId> = ranked.into_iter().skip(count).collect();
+    spares.retain(|peer| !is_replaced(peer) && !is_resting(peer));
     while peers.len() < count && !spares.is_empty() {
         let zones: Vec<Option<&Zone>> = peers.iter().map(|peer| zone(*peer)).collect();
         let fresh = spares.iter().position(|peer| !zones.contains(&zone(*peer)));

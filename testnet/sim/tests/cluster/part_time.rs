@@ -1,4 +1,4 @@
-//! Three servers and four part-time desktops go through three weeks of nights and weekends.
+//! Servers and part-time machines go through nights and weekends.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,12 +8,16 @@ use node_services::meta::Freshness;
 use protocol_base::Cid;
 use protocol_base::dag::ByteRange;
 use protocol_base::topology::{ReplicaCount, Zone};
-use protocol_metadata::metadata::attendance;
+use protocol_metadata::metadata::{
+    BucketName, ClassOp, ObjectKey, ObjectName, Op, attendance, query,
+};
 use testnet_sim::CrashKind;
 use testnet_sim::scenario::cluster::{Cluster, Host};
+use testnet_sim::scenario::holdings;
 use testnet_sim::scenario::plan::Plan;
+use testnet_sim::scenario::requests::actor;
 
-use super::helpers::{is_voter, join, node, on_cluster, read, store, wait_until};
+use super::helpers::{is_voter, join, node, on_cluster, put_object, read, store, wait_until};
 
 /// Each file is one block.
 const FILE_BYTES: usize = 4_000;
@@ -105,5 +109,66 @@ fn nights_and_weekends_copy_only_new_writes() {
         pass_hours(cluster, 1).await;
         wait_until(cluster, "the servers substitute", || blocks(servers) == 3 * files.len()).await;
         read_all(cluster, 0, &files).await;
+    });
+}
+
+#[test]
+#[ignore = "long"]
+fn nothing_waits_for_laptops_that_take_turns() {
+    let zone = |number: usize| Zone::new(&format!("z{}", number % 3)).unwrap();
+    let three_sites = |plan: &mut Plan| {
+        plan.replicas = ReplicaCount::new(3).unwrap();
+        plan.zones = (0..4).map(zone).collect();
+        plan.heal.away = Duration::from_secs(30);
+    };
+    on_cluster(1, 4, three_sites, async |cluster| {
+        for number in 1..3 {
+            let laptop = cluster.add(zone(number));
+            laptop.set_part_time();
+            join(cluster, &laptop).await;
+        }
+        let (clock, hosts, server) = (cluster.world.clock(), cluster.hosts(), node(cluster, 0));
+        clock.sleep(Duration::from_secs(10)).await;
+        let (bucket, mut files) = (BucketName::new("coded").unwrap(), Vec::new());
+        for _ in 0..40 {
+            files.push(store(&server, FILE_BYTES).await);
+        }
+        let mut large = Vec::new();
+        for number in 0..3_u64 {
+            let name = ObjectName {
+                bucket: bucket.clone(),
+                key: ObjectKey::new(&number.to_string()).unwrap(),
+            };
+            let bytes =
+                Vec::from_iter((0..3 << 17).flat_map(|it: u64| (it ^ number << 32).to_le_bytes()));
+            large.push(put_object(&server, name, bytes.into(), false).await);
+        }
+
+        // Each large file has fragments for both laptops, which are never on together again.
+        hosts[4].crash(CrashKind::Power);
+        clock.sleep(NOTICE).await;
+        let set = Op::Class(ClassOp::Set { bucket, class: "2+2".parse().unwrap() });
+        server.meta().propose(set, actor(), NOTICE).await.unwrap();
+        for (leaving, coming) in [(5, 4), (4, 5)] {
+            clock.sleep(NOTICE).await;
+            hosts[leaving].crash(CrashKind::Power);
+            hosts[coming].boot();
+        }
+        clock.sleep(NOTICE).await;
+        assert_eq!(server.meta().read(Freshness::Latest, query::pending_totals).await, Ok((0, 0)));
+
+        hosts[5].crash(CrashKind::Power);
+        clock.sleep(NOTICE).await;
+        hosts[1].crash(CrashKind::Power);
+        clock.sleep(NOTICE).await;
+        let online =
+            |cid| holdings::holders(cluster, cid).iter().filter(|it| !it.is_down()).count();
+        wait_until(cluster, "two copies are online", || files.iter().all(|it| online(it) >= 2))
+            .await;
+        read_all(cluster, 0, &files).await;
+        for root in large {
+            let bytes = read(&server, Root::Bare(root), ByteRange::default()).await.unwrap();
+            assert_eq!(bytes.len(), 3 << 20);
+        }
     });
 }

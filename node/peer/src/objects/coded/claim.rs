@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use futures::future::try_join_all;
 use node_runtime::env::Env;
+use protocol_base::erasure::Coding;
 use protocol_base::limits::BLOCK_REQUEST_TIMEOUT;
 use protocol_base::wire::{Class, Reply, Request};
 use protocol_base::{Cid, Fault, Kind, OwnerId, PeerId};
@@ -11,33 +12,50 @@ use protocol_base::{Cid, Fault, Kind, OwnerId, PeerId};
 use crate::objects::ObjectContext;
 use crate::objects::replica::unexpected_reply;
 
-/// Returns the keys that each peer is assigned.
+/// Which peers must store a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum HolderChoice {
+    Assigned,
+    /// An online peer stands in for each assigned one that is offline. Repair moves its copy later.
+    OrSubstitutes,
+}
+
+/// Returns the keys that each peer must store.
 ///
 /// # Errors
-/// [`Kind::Unavailable`] if a key has too few assigned peers, or one of them is offline.
+/// [`Kind::Unavailable`] if a key has too few such peers online.
 pub(crate) fn require_holders<E: Env>(
     context: &ObjectContext<E>,
     keys: impl IntoIterator<Item = Cid>,
+    choice: HolderChoice,
 ) -> Result<BTreeMap<PeerId, Vec<Cid>>, Fault> {
     let view = context.peers.view();
-    let mut assigned: BTreeMap<PeerId, Vec<Cid>> = BTreeMap::new();
+    let always_on = |peers: &[PeerId]| peers.iter().filter(|it| !view.is_part_time(**it)).count();
+    let mut holders: BTreeMap<PeerId, Vec<Cid>> = BTreeMap::new();
     for key in keys {
-        let peers = view.assigned(&key);
+        let mut peers = view.assigned(&key);
+        // With one more than a read needs, the block bears a restart at night.
+        let needed = key.class().coding().map_or(1, Coding::needed);
+        let always_on_min = always_on(&peers).min(needed + 1);
+        match choice {
+            HolderChoice::Assigned => peers.retain(|peer| view.is_online(*peer)),
+            HolderChoice::OrSubstitutes => peers = view.assigned_online(&key),
+        }
         let wanted = view.holders_wanted(&key);
-        if peers.len() < wanted {
-            let detail = format!("class {} needs {wanted} peers that store data", key.class());
+        if peers.len() < wanted || always_on(&peers) < always_on_min {
+            let detail = format!(
+                "class {} needs {wanted} online peers that store data, {always_on_min} of them always on",
+                key.class()
+            );
             return Err(Fault::new(Kind::Unavailable, detail));
         }
-        peers.into_iter().for_each(|peer| assigned.entry(peer).or_default().push(key));
+        peers.into_iter().for_each(|peer| holders.entry(peer).or_default().push(key));
     }
-    match assigned.keys().find(|peer| !view.is_online(**peer)) {
-        Some(peer) => Err(Fault::new(Kind::Unavailable, format!("peer {peer} is offline"))),
-        None => Ok(assigned),
-    }
+    Ok(holders)
 }
 
 /// Durably adds the owner's reference to up to [`protocol_base::limits::HAS_CIDS_MAX`] keys on all their
-/// assigned peers. Returns each key that a peer lacks, with that peer.
+/// holders. Returns each key that a peer lacks, with that peer.
 ///
 /// # Errors
 /// As [`require_holders`], or the first failed request.
@@ -45,11 +63,12 @@ pub(crate) async fn claim_on_holders<E: Env>(
     context: &ObjectContext<E>,
     owner: OwnerId,
     keys: Vec<Cid>,
+    choice: HolderChoice,
     class: Class,
 ) -> Result<Vec<(Cid, PeerId)>, Fault> {
     // Until this peer has caught up, placement may be an old or provisional one with fewer holders.
     context.catch_up(owner).await?;
-    let assigned = require_holders(context, keys)?;
+    let assigned = require_holders(context, keys, choice)?;
     let claims = assigned.into_iter().map(|(peer, keys)| claim(context, peer, owner, keys, class));
     Ok(try_join_all(claims).await?.concat())
 }

@@ -12,7 +12,7 @@ use protocol_base::erasure::{Coding, Fragment, Point};
 use protocol_base::{Cid, Fault, Kind, PeerId};
 use protocol_metadata::metadata::{Source, query};
 
-pub(crate) use claim::{claim, claim_on_holders, require_holders};
+pub(crate) use claim::{HolderChoice, claim, claim_on_holders, require_holders};
 pub(crate) use handler::{distribute_fragments, measure_block};
 pub(crate) use metrics::CodingMetrics;
 pub(crate) use read::{Collected, Reader, collect, decode, decode_any, replace_wrong};

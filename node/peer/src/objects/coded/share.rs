@@ -14,6 +14,7 @@ use protocol_base::{Cid, Fault, Kind, OwnerId};
 use protocol_metadata::metadata::{Actor, ClassOp, Content, Op, query};
 use tracing::debug;
 
+use super::claim::HolderChoice::Assigned;
 use super::claim::{claim_on_holders, require_holders};
 use crate::objects::propose::COMMIT_TIMEOUT;
 use crate::objects::{ObjectContext, Root, block};
@@ -78,13 +79,14 @@ async fn share<E: Env>(
         }
         if keys.len() == HAS_CIDS_MAX || (step == LeafStep::End && !keys.is_empty()) {
             if !std::mem::replace(&mut is_recorded, true) {
-                require_holders(context, keys.iter().copied())?;
+                require_holders(context, keys.iter().copied(), Assigned)?;
                 // Reads and repair must keep looking for this coding while the upload lives.
                 let mix = ClassOp::Mix { uploads: vec![(owner, BTreeSet::from([coding]))] };
                 context.meta.propose(Op::Class(mix), Actor::System, COMMIT_TIMEOUT).await?;
             }
             let missing =
-                claim_on_holders(context, owner, std::mem::take(&mut keys), Class::Bulk).await?;
+                claim_on_holders(context, owner, std::mem::take(&mut keys), Assigned, Class::Bulk)
+                    .await?;
             shared.exceptions.extend(missing.into_iter().map(|(key, _)| key.block()));
             if shared.exceptions.len() > EXCEPTIONS_MAX {
                 return Err(Fault::new(Kind::Unavailable, "too many leaves lack a fragment"));

@@ -15,7 +15,7 @@ use protocol_base::limits::BLOCK_REQUEST_TIMEOUT;
 use protocol_base::wire::{BlockOutcome, Class, PeerRequest, Reply};
 use protocol_base::{Cid, Fault, Instant, Kind, OwnerId, PeerId};
 
-use super::{claim, derive_twice, require_holders};
+use super::{HolderChoice, claim, derive_twice, require_holders};
 use crate::objects::replica::unexpected_reply;
 use crate::objects::{ClaimOutcome, ObjectContext, ReplicaWrite};
 
@@ -78,7 +78,7 @@ pub(crate) struct FragmentWrite<E: Env> {
 impl<E: Env> FragmentWrite<E> {
     /// Returns the assigned peers, or `None` unless all of them are usable.
     pub(crate) fn holders(&self) -> Option<Vec<PeerId>> {
-        let assigned = require_holders(&self.context, [self.key]).ok()?;
+        let assigned = require_holders(&self.context, [self.key], HolderChoice::Assigned).ok()?;
         assigned.into_keys().map(|peer| self.is_usable(peer).then_some(peer)).collect()
     }
 

@@ -92,9 +92,12 @@ impl LivenessTracker {
         }
         let scope = self.absences.scope_excusing(now, seen.epoch, &seen.excused);
         let before = std::mem::replace(&mut self.scope, scope);
+        let has_other_substitutes =
+            self.seen.excused != seen.excused && !replaced(&before).is_empty();
         self.seen = seen;
         before.epoch != self.scope.epoch
             || has_returned
+            || has_other_substitutes
             || replaced(&before) != replaced(&self.scope)
     }
 }

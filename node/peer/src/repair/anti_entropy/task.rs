@@ -10,12 +10,11 @@ use futures::StreamExt;
 use futures::future::{AbortHandle, Abortable, BoxFuture};
 use futures::stream::FuturesUnordered;
 use node_runtime::env::Env;
-use node_services::peers::View;
 use node_services::work::FailedJobAction;
 use protocol_base::erasure::StorageClass;
 use protocol_base::limits::REPAIR_ROWS_MAX;
 use protocol_base::placement::Partition;
-use protocol_base::{Fault, Instant, Kind, OwnerId, PeerId};
+use protocol_base::{Fault, Instant, Kind, OwnerId};
 use protocol_blocks::repair::{
     Meter, Plan, PlanUpdate, Repair, RepairId, RepairStatus, ReplicaAssignment, Restore, RoundEnd,
     Rounds, Scope, SurveyPosition, status_without,
@@ -53,12 +52,6 @@ struct AntiEntropyTask<E: Env> {
     uncommitted: BTreeSet<OwnerId>,
     /// Partitions stored here but assigned elsewhere, sorted.
     strays: Vec<Partition>,
-    /// Whether this peer started without metadata and has not been counted as a newcomer yet.
-    is_joining: bool,
-    /// The peers in the topology at the last poll.
-    placed: BTreeSet<PeerId>,
-    /// The peers that joined while this task ran, until a round finds that they lack nothing.
-    newcomers: BTreeSet<PeerId>,
     meter: Meter,
     /// The round in progress. There is at most one.
     rounds: FuturesUnordered<BoxFuture<'static, Result<RoundReport, Fault>>>,
@@ -79,8 +72,8 @@ struct AntiEntropyTask<E: Env> {
     stamp: Option<u64>,
     /// The stamp when the current round began, unless an event has since called for another round.
     round_stamp: Option<u64>,
-    /// The stamp under which the dead letters were last retried.
-    retried_stamp: Option<u64>,
+    /// Whether a member has returned, or placement has changed, since the dead letters were last retried.
+    retries_failed: bool,
 }
 
 /// Runs anti-entropy for one class until its handle is dropped.
@@ -110,9 +103,6 @@ pub(super) async fn run<E: Env>(
         plan: Plan::new(settings.settle, REPAIR_ROWS_MAX),
         uncommitted: BTreeSet::new(),
         strays: Vec::new(),
-        is_joining: context.meta.started_empty(),
-        placed: BTreeSet::new(),
-        newcomers: BTreeSet::new(),
         meter: Meter::new(),
         rounds: FuturesUnordered::new(),
         jobs: FuturesUnordered::new(),
@@ -123,7 +113,7 @@ pub(super) async fn run<E: Env>(
         restart_survey: false,
         stamp: None,
         round_stamp: None,
-        retried_stamp: None,
+        retries_failed: false,
         unreadable: 0,
         context,
     };
@@ -170,33 +160,15 @@ impl<E: Env> AntiEntropyTask<E> {
         if self.tracker.observe(now, &view) || has_new_stamp {
             self.call_round(now);
             self.restart_survey = true;
+            self.retries_failed = true;
         }
         if self.tracker.scope().epoch != epoch {
             self.eviction.from = now.after(self.settle);
-            self.note_newcomers(&view);
         }
         if self.needs_verification && self.plan.wants_survey(self.resume_at.is_some()) {
             self.needs_verification = false;
             self.next.confirm(now);
         }
-    }
-
-    /// Records the peers that a new topology adds.
-    fn note_newcomers(&mut self, view: &View) {
-        let peers = view.placement().topology().peers();
-        let placed: BTreeSet<PeerId> = peers.iter().map(|peer| peer.id).collect();
-        // The provisional topology of a starting peer has no predecessor.
-        if let Some(before) = view.earlier().first() {
-            if !self.placed.is_empty() {
-                let added = placed.difference(&self.placed).copied();
-                self.newcomers.extend(added.filter(|peer| before.topology().peer(*peer).is_none()));
-            }
-            if placed.contains(&view.own()) && std::mem::take(&mut self.is_joining) {
-                self.newcomers.insert(view.own());
-            }
-        }
-        self.newcomers.retain(|peer| placed.contains(peer));
-        self.placed = placed;
     }
 
     /// Schedules a round after an event that outdates the results so far.
@@ -268,16 +240,12 @@ impl<E: Env> AntiEntropyTask<E> {
         let is_own = |partition| assignment.steward(partition) == Some(own);
         // After an incomplete round, earlier findings may still be valid.
         let is_own = |partition| is_complete && is_own(partition) && !rest.contains(partition);
-        if is_complete && !is_cut && assignment.epoch() == self.tracker.scope().epoch {
-            self.newcomers.retain(|peer| {
-                let lacks = |repair: &Repair| repair.target == *peer && is_committed(repair);
-                !assignment.is_live(*peer) || repairs.iter().chain(&hand_overs).any(lacks)
-            });
-        }
-        // What a new peer lacks was written before it joined, so waiting would not bring it.
-        let newcomers = &self.newcomers;
-        let is_certain =
-            |repair: &Repair| newcomers.contains(&repair.target) && is_committed(repair);
+        // A write in flight goes to the current holders. A peer that has become one, or substitutes for
+        // one, lacks what was committed before, and waiting would not bring that.
+        let view = self.context.peers.view();
+        let is_certain = |repair: &Repair| {
+            is_committed(repair) && !view.was_always_assigned(&repair.row.cid, repair.target)
+        };
         let lacking = self.plan.update_with(now, is_own, is_certain, repairs);
         let was_checked = |partition| is_complete && checked_surplus.contains(&partition);
         let handoffs = self.plan.update_with(now, was_checked, is_certain, hand_overs);
@@ -307,22 +275,17 @@ impl<E: Env> AntiEntropyTask<E> {
         }
         self.needs_verification |= is_cut;
         if is_complete {
-            self.review_dead_letters(assignment, verified, is_lacking);
+            self.review_dead_letters(assignment, is_lacking);
         }
     }
 
-    /// Discards dead-letter copy jobs that another peer now coordinates. Retries the others once per
-    /// `verified` stamp, because a peer that restarted may have brought back a disk.
+    /// Discards dead-letter copy jobs that another peer now coordinates. Retries the others whenever
+    /// a member returns, because it may have the block. A round finds what an offline target lacks.
     ///
     /// A round submits the copies that it finds lacking again. Once it finds none, it retries those
     /// that lacked space: their file may have been deleted to make room, or another job made the copy.
-    fn review_dead_letters(
-        &mut self,
-        assignment: Arc<ReplicaAssignment>,
-        verified: Option<u64>,
-        is_lacking: bool,
-    ) {
-        let retries = verified.is_some_and(|stamp| self.retried_stamp.replace(stamp) != verified);
+    fn review_dead_letters(&mut self, assignment: Arc<ReplicaAssignment>, is_lacking: bool) {
+        let retries = std::mem::take(&mut self.retries_failed);
         let work = self.context.work.clone();
         let own = self.context.peers.view().own();
         let class = self.eviction.inventory.class();
@@ -330,10 +293,10 @@ impl<E: Env> AntiEntropyTask<E> {
             // The peer may be shutting down.
             let Ok((_, failed_jobs)) = work.inspect().await else { return };
             for DeadLetter { job, reason } in &failed_jobs {
-                if Restore::of(&job.spec).is_none_or(|(cid, _)| cid.class() != class) {
-                    continue;
-                }
-                let action = match Restore::is_left_to_another(&job.spec, &assignment, own) {
+                let copy = Restore::of(&job.spec).filter(|(cid, _)| cid.class() == class);
+                let Some((_, Restore { target, .. })) = copy else { continue };
+                let is_left = Restore::is_left_to_another(&job.spec, &assignment, own);
+                let action = match is_left || !assignment.is_live(target) {
                     true => FailedJobAction::Forget,
                     false if retries || (!is_lacking && reason.contains(NO_ROOM)) => {
                         FailedJobAction::Retry

@@ -1,7 +1,8 @@
 //! Converts one object version: stores its blocks in the new class under a new upload, and swaps the
 //! uploads. Garbage collection then frees what only the old one referenced.
 //!
-//! The swap follows only after every assigned peer has confirmed a durable reference to every block.
+//! The swap follows only after every assigned peer, or its substitute, has confirmed a durable reference
+//! to every block.
 //! An attempt that fails ends its upload, which frees what it stored.
 
 use std::collections::BTreeMap;
@@ -24,6 +25,7 @@ use tokio::sync::Semaphore;
 
 use super::COMMIT_TIMEOUT;
 use super::space::{Demand, Reservation};
+use crate::objects::coded::HolderChoice::OrSubstitutes;
 use crate::objects::coded::{claim_on_holders, require_holders};
 use crate::objects::end_upload;
 use crate::objects::replica::has_each;
@@ -74,7 +76,7 @@ async fn attempt<E: Env>(
     pending: &PendingVersion,
     conversion: Conversion,
 ) -> Result<bool, Fault> {
-    // While a holder is offline or lacks space, do not even open an upload.
+    // While too few peers are online or have space, do not even open an upload.
     let demand = demand_of(context, &conversion, pending.size).await?;
     let space = Reservation::new(context, demand).await?;
     let upload = context.objects.sessions.begin().await?;
@@ -109,7 +111,7 @@ async fn demand_of<E: Env>(
             return Ok(demand);
         }
         for part in parts(batch) {
-            let assigned = require_holders(&context.objects, part.keys().copied())?;
+            let assigned = require_holders(&context.objects, part.keys().copied(), OrSubstitutes)?;
             let ask = |(peer, keys)| has_each(&context.objects, keys, peer, Class::Background);
             let responses = try_join_all(assigned.clone().into_iter().map(ask)).await?;
             for ((peer, keys), held) in assigned.into_iter().zip(responses) {
@@ -227,7 +229,7 @@ fn parts(batch: BlockBatch) -> Vec<BlockBatch> {
     blocks.chunks(BATCH_BLOCKS).map(|part| part.iter().copied().collect()).collect()
 }
 
-/// Returns once all assigned peers reference a batch for `owner`. Only their own responses to a
+/// Returns once all holders reference a batch for `owner`. Only their own responses to a
 /// claim count, not the results of the jobs.
 async fn store<E: Env>(
     context: &RepairContext<E>,
@@ -239,7 +241,8 @@ async fn store<E: Env>(
     for round in 0..=JOB_ROUNDS_MAX {
         let keys = batch.keys().copied().collect();
         let mut missing =
-            claim_on_holders(&context.objects, owner, keys, Class::Background).await?;
+            claim_on_holders(&context.objects, owner, keys, OrSubstitutes, Class::Background)
+                .await?;
         if context.bugs.has(Bug::ReleaseEarly) {
             missing.retain(|(key, peer)| !is_spare(context, key, *peer));
         }
