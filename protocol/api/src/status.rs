@@ -64,6 +64,14 @@ pub struct Status {
     pub notes: Vec<Finding>,
 }
 
+impl Status {
+    /// Returns whether the responding peer is part-time, and so may have left the others' network.
+    #[must_use]
+    pub fn is_from_part_time(&self) -> bool {
+        self.attendance.0.get(&self.peer_id).is_some_and(|it| it.part_time)
+    }
+}
+
 /// A member and its current load.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct PeerStatus {

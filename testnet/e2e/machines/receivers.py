@@ -7,6 +7,7 @@ import http.server
 import socketserver
 import ssl
 import threading
+import time
 from contextlib import suppress
 
 from harness import certificates
@@ -29,6 +30,8 @@ class Inbox(socketserver.ThreadingTCPServer):
         # The mailboxes that it defers once, and those that it has accepted.
         self.deferred: set[str] = set()
         self.recipients: list[str] = []
+        self.confirmation_delay_s = 0
+        self.message_ids: set[str] = set()
         self.bodies_by_path: dict[str, str] = {}
         self.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         self.root = certificates.create(f"root-{self.server_address[1]}")
@@ -102,6 +105,7 @@ class Smtp(socketserver.StreamRequestHandler):
             elif words[0] == "DATA":
                 self.reply("354 continue")
                 self.read_message()
+                time.sleep(self.server.confirmation_delay_s)
                 self.reply("250 queued")
             else:
                 self.reply("221 bye" if words[0] == "QUIT" else "250 ok")
@@ -111,6 +115,7 @@ class Smtp(socketserver.StreamRequestHandler):
         while (line := self.rfile.readline()) not in (b".\r\n", b""):
             data += line.removeprefix(b".")
         message = email.message_from_bytes(data, policy=email.policy.default)
+        self.server.message_ids.add(message["Message-ID"])
         self.server.messages.append(f"{message['Subject']}\n{message.get_content()}")
 
     def reply(self, line: str) -> None:

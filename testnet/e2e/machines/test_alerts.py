@@ -61,6 +61,21 @@ def test_deferred_recipient(suite: Suite) -> None:
     assert mail.recipients[:2] == ["ann@example.com", "bob@example.com"], mail.recipients
 
 
+def test_slow_confirmation(suite: Suite) -> None:
+    """A mail server that takes its time gets one copy."""
+    os.environ["SHOALD_TEST_ALERT_SPEEDUP"] = "30"
+    cluster = Cluster(suite, size=3)
+    mail = Inbox("127.0.0.1", Smtp)
+    mail.confirmation_delay_s = 25
+    mail.start()
+    cluster.shoal("alert", "add", f"smtp://{mail.authority}?to=ann@example.com")
+    cluster.peers[2].daemon.kill()
+    wait_until("the alert", lambda: mail.count("is offline"))
+    time.sleep(35)
+    # The other peer cannot know of a delivery that is still unconfirmed. Its copy has the same Message-ID.
+    assert mail.count("is offline") <= 2 and len(mail.message_ids) == 1, (mail.messages, mail.message_ids)
+
+
 def test_alerts_arrive(suite: Suite) -> None:
     check_alerts(suite, speedup=3)
 

@@ -88,16 +88,16 @@ impl Incident {
             && status.time_ms.saturating_sub(self.since_ms) >= FURTHER_LOSS_PAUSE_MS
     }
 
-    /// Records that the current stage was sent to `id`, and which of its recipients missed it.
-    pub(super) fn note_delivery(&mut self, id: u64, missed: &[usize]) {
-        let before = self.delivered.insert(id, self.stage).unwrap_or_default();
+    /// Records that the stage `sent` was sent to `id`, and which of its recipients missed it.
+    pub(super) fn note_delivery(&mut self, id: u64, sent: Stage, missed: &[usize]) {
+        let before = self.delivered.insert(id, sent).unwrap_or_default();
         for index in missed {
             self.delivered.entry(delivery_id(id, Some(*index))).or_insert(before);
         }
         for (other, stage) in &mut self.delivered {
             if matches!(split_id(*other), (of, Some(index)) if of == id && !missed.contains(&index))
             {
-                *stage = self.stage;
+                *stage = sent;
             }
         }
     }

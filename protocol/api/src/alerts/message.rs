@@ -2,6 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use protocol_base::{Cid, Codec};
 use serde_json::{Value, json};
 
 use super::LONE_MACHINE;
@@ -23,7 +24,10 @@ pub struct Message {
     pub body: String,
     /// The index of the only recipient to send to, if the others have had this news.
     pub recipient: Option<usize>,
-    pub(super) topics: Vec<Topic>,
+    /// The same for every attempt to send this news, by any peer, so that a mailbox keeps one copy.
+    pub id: Option<String>,
+    /// Each incident's topic, episode and stage.
+    pub(super) news: Vec<(Topic, u64, Stage)>,
 }
 
 impl Message {
@@ -73,9 +77,15 @@ impl Message {
             let summary = format!("{}\n\n{}", paragraphs[0], headlines[1..].join("\n"));
             body = clip(&summary, BODY_BYTES_MAX) + "\n\nRun `shoal doctor` for the rest.";
         }
-        let topics = news.into_iter().map(|(topic, _)| topic.clone()).collect();
-        let (_, recipient) = split_id(delivery_id);
-        Some(Self { subject: subject(status, &title), body, recipient, topics })
+        // A ledger that was lost counts its episodes again.
+        let days = Vec::from_iter(news.iter().map(|(_, it)| it.since_ms / 86_400_000));
+        let news = Vec::from_iter(
+            news.into_iter().map(|(topic, it)| (topic.clone(), it.episode, it.stage)),
+        );
+        let (receiver, recipient) = split_id(delivery_id);
+        let id = json!([status.cluster_id, receiver, news, days]).to_string();
+        let id = Some(Cid::of(Codec::Raw, id.as_bytes()).to_string());
+        Some(Self { subject: subject(status, &title), body, recipient, id, news })
     }
 
     /// Returns the subject as the value of an HTTP header, in RFC 2047's encoding unless it is ASCII.

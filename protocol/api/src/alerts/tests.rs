@@ -27,6 +27,8 @@ pub(crate) struct World {
     refuses_messages: bool,
     /// Whether the receiver's second recipient refuses messages.
     refuses_second: bool,
+    /// Whether the receiver of messages answers each with a permanent error.
+    rejects_messages: bool,
     defect: Option<fn(&mut Status)>,
     /// A defect that is applied last, and can also change the facts.
     pub(crate) fault: Option<fn(&mut Status, &mut Facts)>,
@@ -75,7 +77,11 @@ impl World {
             let status = self.status(own);
             let tracker = &mut self.trackers[own];
             let now = Instant::from_millis(self.now_ms);
-            let receivers = Receivers { messages: vec![RECEIVER], heartbeats: vec![HEARTBEAT] };
+            let receivers = Receivers {
+                messages: vec![RECEIVER],
+                heartbeats: vec![HEARTBEAT],
+                ..Receivers::default()
+            };
             for (id, message) in tracker.observe(now, &status, &receivers) {
                 let is_refused =
                     self.refuses_messages || (self.refuses_second && message.recipient == Some(1));
@@ -83,7 +89,9 @@ impl World {
                     tracker.record(id, &message, &Sent::Failed("refused".into()));
                     continue;
                 }
-                let sent = if self.refuses_second && id == RECEIVER {
+                let sent = if self.rejects_messages && id == RECEIVER {
+                    Sent::Refused("550".into())
+                } else if self.refuses_second && id == RECEIVER {
                     Sent::Partly("1 of 2".into(), vec![1])
                 } else {
                     Sent::Accepted
@@ -155,6 +163,25 @@ fn a_message_waits_until_any_peer_reaches_the_receiver() {
     assert_eq!(world.trackers[0].problems(), [("7".into(), "refused".into())].into());
     world.trackers[0].record(RECEIVER, &Message::default(), &Sent::Accepted);
     assert!(world.trackers[0].problems().is_empty());
+}
+
+#[test]
+fn each_peer_tries_a_rejected_message_once_under_one_id() {
+    let mut world = World { rejects_messages: true, ..World::default() };
+    world.is_off[2] = true;
+    let ids = Vec::from_iter(world.run(50).into_iter().map(|message| message.id));
+    assert!(ids.len() == 2 && ids[0].is_some() && ids[0] == ids[1], "{ids:?}");
+}
+
+#[test]
+fn a_part_time_machine_that_is_away_from_its_network_sends_nothing() {
+    let mut world = World { cuts: vec![(0, 2), (1, 2)], ..World::default() };
+    world.cannot_send = [true, true, false];
+    world.defect = Some(|status| {
+        status.attendance.0.entry(status.peers[2].peer.peer_id.clone()).or_default().part_time =
+            true;
+    });
+    world.expect(30, &[]);
 }
 
 #[test]
@@ -319,13 +346,14 @@ fn random_faults_cause_no_flood_and_every_problem_ends() {
         // The majority hears of no sighting for up to 18 minutes, so the lost quorum can have a fourth
         // episode, which ends after 64 minutes. The offline machine has at most three.
         inbox.extend(world.run(70));
-        let is_outage = |it: &&Message| it.topics.iter().any(|it| it.concern != Concern::Other);
+        let is_outage = |it: &&Message| it.news.iter().any(|(it, ..)| it.concern != Concern::Other);
         let outages = inbox.iter().filter(is_outage).count();
         assert!((2..=14).contains(&outages), "seed {seed}: {inbox:#?}");
         // Each peer's failed deliveries can begin and end once an hour.
         assert!(inbox.len() - outages <= 6, "seed {seed}: {inbox:#?}");
-        for topic in inbox.iter().flat_map(|message| &message.topics) {
-            let last = inbox.iter().rfind(|message| message.topics.contains(topic)).unwrap();
+        for (topic, ..) in inbox.iter().flat_map(|message| &message.news) {
+            let last =
+                inbox.iter().rfind(|message| message.news.iter().any(|it| it.0 == *topic)).unwrap();
             assert!(!last.body.contains("What to do"), "seed {seed}: {last:?}");
         }
     }

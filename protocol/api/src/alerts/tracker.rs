@@ -46,6 +46,8 @@ struct Delivery {
     waited: Duration,
     /// The pause after the last failure.
     pause: Option<Duration>,
+    /// The id of the message that the server has refused for good. Other peers still try it once.
+    refused: Option<String>,
 }
 
 /// The result of one attempt to reach a receiver.
@@ -55,6 +57,8 @@ pub enum Sent {
     /// Some recipients got the message, so it is repeated only to those with these indexes.
     Partly(String, Vec<usize>),
     Failed(String),
+    /// A mail server has given a permanent error, after which a client must not repeat the message.
+    Refused(String),
 }
 
 impl Tracker {
@@ -88,13 +92,13 @@ impl Tracker {
         self.ledger.0.get(topic).filter(|it| it.stage != Stage::Over).map(|it| it.since_ms)
     }
 
-    /// Takes the findings of a status, and returns what to send now, by receiver. Pass each result to
-    /// [`Self::record`] before the next call.
+    /// Takes the findings of a status, and returns what to send now, by receiver. A message stays
+    /// due until [`Self::record`] has its result.
     pub fn observe(
         &mut self,
         now: Instant,
         status: &Status,
-        Receivers { messages: receivers, heartbeats }: &Receivers,
+        Receivers { messages: receivers, heartbeats, .. }: &Receivers,
     ) -> BTreeMap<u64, Message> {
         let step = now.since(self.now.replace(now).unwrap_or(now)).min(STEP_MAX);
         self.has_had_quorum |= status.health.quorum;
@@ -131,7 +135,8 @@ impl Tracker {
             let mut delivery = deliveries.remove(id).unwrap_or_default();
             delivery.waited += step;
             let is_withheld = heartbeats.contains(id) && self.has_unheard_news();
-            if delivery.waited >= delivery.pause.unwrap_or(wait) && !is_withheld {
+            let is_refused = delivery.refused.is_some() && delivery.refused == message.id;
+            if delivery.waited >= delivery.pause.unwrap_or(wait) && !is_withheld && !is_refused {
                 due.entry(split_id(*id).0).or_insert(message);
             }
             self.deliveries.insert(*id, delivery);
@@ -150,20 +155,25 @@ impl Tracker {
                 if is_retry && self.deliveries.keys().any(|it| split_id(*it).0 == receiver) => {}
             Sent::Accepted => _ = self.failures.remove(&receiver),
             // The first failure says how many recipients are affected.
-            Sent::Failed(_) if is_retry && self.failures.contains_key(&receiver) => {}
-            Sent::Partly(reason, _) | Sent::Failed(reason) => {
+            Sent::Failed(_) | Sent::Refused(_)
+                if is_retry && self.failures.contains_key(&receiver) => {}
+            Sent::Partly(reason, _) | Sent::Failed(reason) | Sent::Refused(reason) => {
                 self.failures.insert(receiver, plain(reason));
             }
         }
-        if matches!(result, Sent::Failed(_)) {
+        if matches!(result, Sent::Failed(_) | Sent::Refused(_)) {
             let pause = previous.map_or(CHECK_INTERVAL, |pause| RETRY_PAUSE_MAX.min(pause * 2));
-            self.deliveries.insert(id, Delivery { waited: Duration::ZERO, pause: Some(pause) });
+            let refused = message.id.clone().filter(|_| matches!(result, Sent::Refused(_)));
+            self.deliveries
+                .insert(id, Delivery { waited: Duration::ZERO, pause: Some(pause), refused });
             return;
         }
         let missed = if let Sent::Partly(_, missed) = result { &missed[..] } else { &[] };
-        for topic in &message.topics {
-            if let Some(incident) = self.ledger.0.get_mut(topic) {
-                incident.note_delivery(id, missed);
+        // An incident may have moved on while the server took its time.
+        for (topic, episode, stage) in &message.news {
+            if let Some(incident) = self.ledger.0.get_mut(topic).filter(|it| it.episode == *episode)
+            {
+                incident.note_delivery(id, *stage, missed);
             }
         }
     }
@@ -289,7 +299,8 @@ fn worst_by_topic<'a>(findings: &'a [Finding], status: &Status) -> BTreeMap<Topi
     // A peer without a quorum may itself be cut off, so it cannot judge the others.
     let is_reliable = |topic: &Topic| {
         status.health.quorum
-            || matches!(topic.concern, Concern::Quorum | Concern::Disk | Concern::LostFiles)
+            || matches!(topic.concern, Concern::Disk | Concern::LostFiles)
+            || (topic.concern == Concern::Quorum && !status.is_from_part_time())
     };
     let mut worst = BTreeMap::new();
     for finding in findings {

@@ -34,6 +34,7 @@ mod timeouts;
 mod trash_periods;
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use protocol_metadata::metadata::accounts::wide_access::WideAccess;
 use protocol_metadata::metadata::{Bucket, BucketName, UserName};
@@ -103,6 +104,8 @@ pub struct Facts {
 pub struct Receivers {
     pub messages: Vec<u64>,
     pub heartbeats: Vec<u64>,
+    /// The server and recipients of each.
+    pub labels: BTreeMap<u64, String>,
 }
 
 /// Runs every check, and stores the findings and the sentence that follows from them in `status`.

@@ -142,7 +142,7 @@ const ROWS: &[Row] = &[
     ("rescue-copy", Warning, "/hdd on b lacks", ALERTS, |s, _| {
         details(s).rescue_problems.insert("/hdd".into(), "full".into());
     }),
-    ("alerts", Warning, "b cannot send to alert receiver 9", ALERTS, |s, _| {
+    ("alerts", Warning, "b cannot send alerts to 9", ALERTS, |s, _| {
         details(s).alert_problems.insert("9".into(), PRIVATE.into());
     }),
     ("lone-machine", Warning, "death of the only machine", SILENT, |s, f| {

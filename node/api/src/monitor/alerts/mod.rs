@@ -3,6 +3,7 @@
 mod send;
 mod test_message;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ use protocol_metadata::metadata::alerts::{self, RECEIVERS_MAX, Receiver};
 use protocol_metadata::metadata::query;
 use tracing::{debug, info, warn};
 
-use self::send::send;
+use self::send::{CONFIRMATION_TIMEOUT, send};
 use super::findings::Assessor;
 use super::snapshot::Purpose;
 
@@ -33,7 +34,7 @@ const DISK_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long to wait for the latest list of receivers before using this peer's own.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Longer than a round takes when every peer and receiver times out, so only a hung disk reaches it.
+/// Longer than a round takes when every peer times out, so only a hung disk reaches it.
 const ROUND_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// Without receivers, the checks only date the findings, so they run in every this many rounds.
@@ -59,6 +60,7 @@ pub(crate) fn classify(receivers: &[(u64, Receiver)]) -> Receivers {
     for (id, receiver) in receivers {
         let is_heartbeat = receiver.format == Format::Heartbeat.name();
         if is_heartbeat { &mut ids.heartbeats } else { &mut ids.messages }.push(*id);
+        ids.labels.insert(*id, receiver.label.clone());
     }
     ids
 }
@@ -92,28 +94,47 @@ async fn restore(assessor: &Assessor) {
 }
 
 async fn repeat(assessor: &Assessor, is_stopping: impl Fn() -> bool) {
-    let (node, env) = (&assessor.node, assessor.node.env());
+    let node = &assessor.node;
     #[expect(clippy::disallowed_methods, reason = "a hook for tests, which is not a setting")]
     let speedup = std::env::var(SPEEDUP_VARIABLE).ok().and_then(|text| text.parse::<u32>().ok());
     let speedup = speedup.unwrap_or(1).clamp(1, 100);
     let mut saved = assessor.tracker().saved();
-    for number in 1_u64.. {
-        env.sleep_until(env.now().after(CHECK_INTERVAL / speedup)).await;
-        if is_stopping() || node.meta().is_removed() {
-            return;
-        }
-        let now = Instant::from_nanos(env.now().as_nanos().saturating_mul(speedup.into()));
-        let round = Box::pin(check_and_send(assessor, now, number.is_multiple_of(IDLE_ROUNDS)));
-        if let Err(err) = env.in_time(ROUND_TIMEOUT, round).await {
-            warn!(%err, "cannot check whether to send alerts");
-            // The next peer then sends without waiting for this one, heartbeats included.
-            publish(assessor, false);
+    // A slow receiver holds up neither the rounds nor the others.
+    let (mut sending, mut busy) = (FuturesUnordered::new(), BTreeSet::new());
+    let mut round = Box::pin(next_round(assessor, 1, speedup));
+    while !is_stopping() && !node.meta().is_removed() {
+        tokio::select! {
+            biased; // a result must reach the ledger before the next round reads it
+            Some(id) = sending.next(), if !sending.is_empty() => busy.retain(|other| *other != id),
+            (number, due) = &mut round => {
+                let due = due.into_iter().filter(|(id, ..)| busy.insert(*id));
+                sending.extend(due.map(|(id, receiver, message)| deliver(assessor, id, receiver, message)));
+                round.set(next_round(assessor, number + 1, speedup));
+            }
         }
         let current = assessor.tracker().saved();
         if current != saved && save(assessor).await {
             saved = current;
         }
     }
+}
+
+/// A message, and the receiver that it is due to with its id.
+type Due = (u64, Receiver, Message);
+
+/// Waits for a round and runs it. Returns its number too.
+async fn next_round(assessor: &Assessor, number: u64, speedup: u32) -> (u64, Vec<Due>) {
+    let env = assessor.node.env();
+    env.sleep_until(env.now().after(CHECK_INTERVAL / speedup)).await;
+    let now = Instant::from_nanos(env.now().as_nanos().saturating_mul(speedup.into()));
+    let round = Box::pin(check(assessor, now, number.is_multiple_of(IDLE_ROUNDS)));
+    let due = env.in_time(ROUND_TIMEOUT, round).await.unwrap_or_else(|err| {
+        warn!(%err, "cannot check whether to send alerts");
+        // The next peer then sends without waiting for this one, heartbeats included.
+        publish(assessor, false);
+        Vec::new()
+    });
+    (number, due)
 }
 
 /// Returns whether the tracker's state has reached the disk.
@@ -132,13 +153,16 @@ async fn save(assessor: &Assessor) -> bool {
     is_saved
 }
 
-async fn check_and_send(assessor: &Assessor, now: Instant, must_check: bool) -> Result<(), Fault> {
+async fn check(assessor: &Assessor, now: Instant, must_check: bool) -> Result<Vec<Due>, Fault> {
     let node = &assessor.node;
     let receivers = node.meta().read(Freshness::Local, alerts::receivers).await?;
     if receivers.is_empty() || node.meta().read(Freshness::Local, query::holds_deliveries).await? {
         *assessor.tracker() = Tracker::default();
         publish(assessor, false);
-        return if must_check { assessor.assess(Purpose::Alerts).await.map(drop) } else { Ok(()) };
+        if must_check {
+            assessor.assess(Purpose::Alerts).await?;
+        }
+        return Ok(Vec::new());
     }
     let status = assessor.assess(Purpose::Alerts).await?;
     // A receiver that was added and tested during the snapshot must keep its failure.
@@ -146,28 +170,27 @@ async fn check_and_send(assessor: &Assessor, now: Instant, must_check: bool) -> 
     let ids = classify(&receivers);
     let mut due = assessor.tracker().observe(now, &status, &ids);
     publish(assessor, true);
+    let with_message = |(id, receiver)| Some((id, receiver, due.remove(&id)?));
+    Ok(receivers.into_iter().filter_map(with_message).collect())
+}
 
-    let mut sending = FuturesUnordered::new();
-    for (id, receiver) in receivers {
-        let Some(message) = due.remove(&id) else { continue };
-        sending
-            .push(async move { (id, send(node.env(), &receiver, &message).await.sent, message) });
-    }
-    while let Some((id, sent, message)) = sending.next().await {
-        match &sent {
-            Sent::Accepted if ids.heartbeats.contains(&id) => {}
-            Sent::Accepted => info!(receiver = id, subject = message.subject, "sent an alert"),
-            Sent::Partly(reason, _) => {
-                warn!(receiver = id, reason, "an alert missed some recipients; will retry");
-            }
-            Sent::Failed(reason) => {
-                warn!(receiver = id, reason, "cannot reach a receiver of alerts; will retry");
-            }
+/// Sends a message and records the result. Returns `id`.
+async fn deliver(assessor: &Assessor, id: u64, receiver: Receiver, message: Message) -> u64 {
+    let sent = send(assessor.node.env(), &receiver, &message, CONFIRMATION_TIMEOUT).await.sent;
+    match &sent {
+        Sent::Accepted if receiver.format == Format::Heartbeat.name() => {}
+        Sent::Accepted => info!(receiver = id, subject = message.subject, "sent an alert"),
+        Sent::Partly(reason, _) => {
+            warn!(receiver = id, reason, "an alert missed some recipients; will retry");
         }
-        assessor.tracker().record(id, &message, &sent);
-        publish(assessor, true);
+        Sent::Failed(reason) => {
+            warn!(receiver = id, reason, "cannot reach a receiver of alerts; will retry");
+        }
+        Sent::Refused(reason) => warn!(receiver = id, reason, "a mail server refused an alert"),
     }
-    Ok(())
+    assessor.tracker().record(id, &message, &sent);
+    publish(assessor, true);
+    id
 }
 
 /// Records the result of a test, before the administrator learns it.

@@ -5,13 +5,15 @@
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
+use lettre::Address;
 use lettre::address::Envelope;
 use lettre::message::SinglePart;
 use lettre::transport::smtp::Error as SmtpError;
-use lettre::transport::smtp::authentication::Credentials;
-use lettre::transport::smtp::client::{Certificate, CertificateStore, Tls, TlsParameters};
+use lettre::transport::smtp::authentication::{Credentials, DEFAULT_MECHANISMS};
+use lettre::transport::smtp::client::{
+    AsyncSmtpConnection, Certificate, CertificateStore, TlsParameters,
+};
 use lettre::transport::smtp::extension::ClientId;
-use lettre::{Address, AsyncSmtpTransport, AsyncTransport as _, Tokio1Executor};
 use node_drivers::env::real::RealEnv;
 use node_drivers::env::{check_webhook, http_client, https_client, root_cause};
 use node_parsers::alert_url::{self, Destination, Encryption, Format, Mail};
@@ -21,10 +23,15 @@ use protocol_metadata::metadata::alerts::Receiver;
 use protocol_metadata::metadata::https::SecretBytes;
 use reqwest::{Client, RequestBuilder};
 
-const SEND_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long a server has to accept a request, or a mail server to accept a login.
+pub(super) const SEND_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// How long the search for the local address may delay a message.
-const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a mail server has to confirm a message. It may deliver one that it has not confirmed yet,
+/// so an earlier retry would send a second copy (RFC 5321, section 4.5.3.2.6).
+pub(super) const CONFIRMATION_TIMEOUT: Duration = Duration::from_mins(10);
+
+/// How long a step that a message can do without may delay it.
+const OPTIONAL_STEP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Validates a receiver's settings, without contacting it.
 pub(crate) fn new_receiver(new: NewAlertReceiver) -> Result<Receiver, String> {
@@ -52,10 +59,15 @@ pub(super) struct Attempt {
     pub(super) responses: Vec<String>,
 }
 
-/// Makes one attempt.
-pub(super) async fn send(env: &RealEnv, receiver: &Receiver, message: &Message) -> Attempt {
+/// Makes one attempt. Mail gets `mail_timeout` for all its recipients.
+pub(super) async fn send(
+    env: &RealEnv,
+    receiver: &Receiver,
+    message: &Message,
+    mail_timeout: Duration,
+) -> Attempt {
     let mut responses = Vec::new();
-    let delivery = Box::pin(deliver(env, receiver, message, &mut responses));
+    let delivery = Box::pin(deliver(env, receiver, message, mail_timeout, &mut responses));
     Attempt { sent: delivery.await.unwrap_or_else(Sent::Failed), responses }
 }
 
@@ -63,6 +75,7 @@ async fn deliver(
     env: &RealEnv,
     receiver: &Receiver,
     message: &Message,
+    mail_timeout: Duration,
     responses: &mut Vec<String>,
 ) -> Result<Sent, String> {
     let url = &*String::from_utf8_lossy(&receiver.url.0);
@@ -74,10 +87,11 @@ async fn deliver(
             mail.to = mail.to.into_iter().skip(index).take(1).collect();
         }
         let email = compose(&mail, message)?;
-        let local = env.within(LOOKUP_TIMEOUT, local_address(&mail)).await.flatten();
+        let local = env.within(OPTIONAL_STEP_TIMEOUT, local_address(&mail)).await.flatten();
         let hello = greeting(&rustix::system::uname().nodename().to_string_lossy(), local);
-        let transport = env.compute(move || transport(mail, encryption, ca_cert, hello)).await;
-        return send_mail(env, &transport.map_err(|it| explain(&it))?, &email, responses).await;
+        let server = env.compute(move || MailServer::new(mail, encryption, ca_cert, hello)).await;
+        let server = server.map_err(|it| explain(&it))?;
+        return send_mail(env, &server, &email, mail_timeout, responses).await;
     }
     let client = match encryption {
         Encryption::None => http_client()?,
@@ -96,21 +110,24 @@ async fn deliver(
 /// Gives each recipient an envelope of their own, because one refused address would end a shared one.
 async fn send_mail(
     env: &RealEnv,
-    transport: &AsyncSmtpTransport<Tokio1Executor>,
+    server: &MailServer,
     email: &lettre::Message,
+    timeout: Duration,
     responses: &mut Vec<String>,
 ) -> Result<Sent, String> {
     let (shared, bytes) = (email.envelope(), email.formatted());
-    let deadline = env.now().after(SEND_TIMEOUT);
-    let mut failures = Vec::new();
+    let deadline = env.now().after(timeout);
+    let (mut failures, mut is_permanent) = (Vec::new(), true);
     for (index, recipient) in shared.to().iter().enumerate() {
         let envelope = Envelope::new(shared.from().cloned(), vec![recipient.clone()]);
         let envelope = envelope.map_err(|error| error.to_string())?;
         // Servers limit a client's connections, so the recipients take turns and share the time.
         let waiting = u32::try_from(shared.to().len() - index).unwrap_or(u32::MAX);
         let timeout = deadline.since(env.now()) / waiting.min(2);
-        match env.within(timeout, transport.send_raw(&envelope, &bytes)).await {
-            Some(Ok(_)) => {}
+        let outcome = env.within(timeout, Box::pin(server.send(env, &envelope, &bytes))).await;
+        is_permanent &= matches!(&outcome, Some(Some(Err(error))) if error.is_permanent());
+        match outcome.flatten() {
+            Some(Ok(())) => {}
             Some(Err(error)) => {
                 let response =
                     std::error::Error::source(&error).filter(|_| error.status().is_some());
@@ -124,6 +141,7 @@ async fn send_mail(
     let (missed, reasons): (Vec<_>, Vec<_>) = failures.into_iter().unzip();
     Ok(match reasons.into_iter().next() {
         None => Sent::Accepted,
+        Some(reason) if is_permanent => Sent::Refused(reason),
         Some(reason) if failed == all => Sent::Failed(reason),
         Some(reason) => {
             Sent::Partly(format!("{failed} of {all} recipients got nothing: {reason}"), missed)
@@ -161,33 +179,68 @@ fn compose(mail: &Mail, message: &Message) -> Result<lettre::Message, String> {
     for recipient in &mail.to {
         builder = builder.to(address(recipient)?.into());
     }
-    let builder = builder.subject(&message.subject).message_id(None);
+    let builder = builder
+        .subject(&message.subject)
+        .message_id(message.id.as_ref().map(|id| format!("<{id}@shoal.invalid>")));
     builder.singlepart(SinglePart::plain(message.body.clone())).map_err(|error| error.to_string())
 }
 
-fn transport(
+struct MailServer {
     mail: Mail,
     encryption: Encryption,
-    ca_cert: Option<String>,
+    tls: Option<TlsParameters>,
     hello: ClientId,
-) -> Result<AsyncSmtpTransport<Tokio1Executor>, SmtpError> {
-    let mut trust = TlsParameters::builder(mail.host.clone());
-    if let Some(pem) = ca_cert {
-        let roots = Certificate::from_pem(pem.trim_start_matches('\u{feff}').as_bytes())?;
-        trust = trust.certificate_store(CertificateStore::None).add_root_certificate(roots);
+}
+
+impl MailServer {
+    /// Blocks while it loads the system's roots.
+    fn new(
+        mail: Mail,
+        encryption: Encryption,
+        ca_cert: Option<String>,
+        hello: ClientId,
+    ) -> Result<Self, SmtpError> {
+        let mut trust = TlsParameters::builder(mail.host.clone());
+        if let Some(pem) = ca_cert {
+            let roots = Certificate::from_pem(pem.trim_start_matches('\u{feff}').as_bytes())?;
+            trust = trust.certificate_store(CertificateStore::None).add_root_certificate(roots);
+        }
+        let tls = (encryption != Encryption::None).then(|| trust.build()).transpose()?;
+        Ok(Self { mail, encryption, tls, hello })
     }
-    let tls = match encryption {
-        Encryption::None => Tls::None,
-        Encryption::StartTls => Tls::Required(trust.build()?),
-        Encryption::Tls => Tls::Wrapper(trust.build()?),
-    };
-    let mut builder =
-        AsyncSmtpTransport::<Tokio1Executor>::builder_dangerous(mail.host).port(mail.port).tls(tls);
-    builder = builder.hello_name(hello);
-    if let Some((user, password)) = mail.login {
-        builder = builder.credentials(Credentials::new(user, password));
+
+    async fn log_in(&self) -> Result<AsyncSmtpConnection, SmtpError> {
+        let Self { mail: Mail { host, port, login, .. }, encryption, tls, hello } = self;
+        let tls_if = |kind| tls.clone().filter(|_| *encryption == kind);
+        let (address, at_once) = ((host.as_str(), *port), tls_if(Encryption::Tls));
+        let mut connection =
+            AsyncSmtpConnection::connect_tokio1(address, None, hello, at_once, None).await?;
+        if let Some(tls) = tls_if(Encryption::StartTls) {
+            connection.starttls(tls, hello).await?;
+        }
+        if let Some((user, password)) = login.clone() {
+            connection.auth(DEFAULT_MECHANISMS, &Credentials::new(user, password)).await?;
+        }
+        Ok(connection)
     }
-    Ok(builder.build())
+
+    /// Returns `None` if the login times out.
+    async fn send(
+        &self,
+        env: &RealEnv,
+        envelope: &Envelope,
+        bytes: &[u8],
+    ) -> Option<Result<(), SmtpError>> {
+        let connection = env.within(SEND_TIMEOUT, Box::pin(self.log_in())).await?;
+        let send = async {
+            let mut connection = connection?;
+            connection.send(envelope, bytes).await?;
+            // The server has the message, however the connection ends.
+            env.within(OPTIONAL_STEP_TIMEOUT, connection.abort()).await;
+            Ok(())
+        };
+        Some(send.await)
+    }
 }
 
 /// Returns the address from which this machine reaches the server. Connecting over UDP sends nothing.

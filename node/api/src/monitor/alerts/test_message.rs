@@ -12,7 +12,7 @@ use protocol_api::{PeerStatus, Status};
 use protocol_base::wire::{Class, PeerRequest, Reply};
 use protocol_base::{Fault, Kind, PeerId};
 
-use super::send::{Attempt, send};
+use super::send::{Attempt, SEND_TIMEOUT, send};
 use super::{record, stored};
 use crate::monitor::cluster;
 use crate::monitor::findings::Assessor;
@@ -78,9 +78,11 @@ async fn send_own(assessor: &Assessor, id: u64) -> Result<Option<String>, Fault>
         peers: peers.collect(),
         ..Status::default()
     });
-    let Attempt { sent, responses } = send(node.env(), &receiver, &message).await;
+    let Attempt { sent, responses } = send(node.env(), &receiver, &message, SEND_TIMEOUT).await;
     record(assessor, id, &message, &sent).await;
-    let (Sent::Partly(reason, _) | Sent::Failed(reason)) = sent else { return Ok(None) };
+    let (Sent::Partly(reason, _) | Sent::Failed(reason) | Sent::Refused(reason)) = sent else {
+        return Ok(None);
+    };
     let responses = responses.iter().flat_map(|response| "; ".chars().chain(response.chars()));
     Ok(Some(reason + &responses.take(RESPONSE_CHARS_MAX).collect::<String>()))
 }
