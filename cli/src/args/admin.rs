@@ -422,7 +422,7 @@ pub(crate) enum ClusterCommand {
         /// Peer name, ID or ID prefix
         #[arg(value_name = "PEER")]
         peer: String,
-        /// Remove an online peer that was not drained; data stored only there is lost
+        /// Remove it although it is online and not drained, or files would be lost
         #[arg(long)]
         force: bool,
     },

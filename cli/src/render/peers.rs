@@ -56,7 +56,11 @@ pub(crate) fn label(peer: &Peer) -> String {
 }
 
 pub(crate) fn state(peer: &Peer) -> &str {
-    if peer.drained && peer.state == "draining" { "drained" } else { &peer.state }
+    match peer.state.as_str() {
+        "draining" if peer.drained => "drained",
+        _ if peer.resting => "off",
+        state => state,
+    }
 }
 
 /// Prints a table and its totals. Ids and full addresses follow on lines that can be copied.

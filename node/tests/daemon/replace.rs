@@ -165,6 +165,7 @@ fn a_dead_machine_with_the_only_copy_of_a_file_stays_a_member() {
     house.kill_old();
     house.join_successor();
     house.expect("cluster replace attic --yes", 4, "could lose files");
+    house.expect("cluster remove attic", 4, "could lose files");
     assert_eq!(house.member_count(), 4);
 }
 

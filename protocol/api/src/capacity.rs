@@ -1,5 +1,7 @@
 //! Reports how much data the cluster can store with its replication factor and zones.
 
+use std::collections::BTreeMap;
+
 use protocol_base::byte_count::format as bytes;
 use protocol_base::erasure::Coding;
 use protocol_base::limits::BLOCK_BYTES_MAX;
@@ -64,6 +66,33 @@ pub struct CodedCapacity {
     pub usable_bytes: u64,
     /// The part of `usable_bytes` that is free.
     pub free_bytes: u64,
+}
+
+/// The used and the free bytes that each member last reported, by peer id.
+#[derive(Debug, Default)]
+pub struct LastSpace(BTreeMap<String, (Option<u64>, u64)>);
+
+impl LastSpace {
+    /// Returns the members with a figure for each, because a capacity says nothing of other data on
+    /// the same disk. One that has never reported gets no more than the fullest of the others.
+    pub fn complete(&mut self, members: &[PeerStatus]) -> Vec<PeerStatus> {
+        let figure = |PeerStatus { peer, stats, .. }: &PeerStatus| {
+            let reported =
+                stats.as_ref().and_then(|it| Some((it.store_used_bytes, it.store_free_bytes?)));
+            let known = reported.or_else(|| self.0.get(&peer.peer_id).copied());
+            Some((peer.peer_id.clone(), known.filter(|_| stores(peer))?))
+        };
+        self.0 = members.iter().filter_map(figure).collect();
+        let least = self.0.values().map(|(_, free)| *free).min().unwrap_or(u64::MAX);
+        let mut members = members.to_vec();
+        for member in &mut members {
+            let unknown = (None, free_space(member).min(least));
+            let (used, free) = self.0.get(&member.peer.peer_id).copied().unwrap_or(unknown);
+            let stats = member.stats.get_or_insert_default();
+            (stats.store_used_bytes, stats.store_free_bytes) = (used, Some(free));
+        }
+        members
+    }
 }
 
 impl Capacity {

@@ -103,7 +103,12 @@ impl ClassFacts {
             let noun = if names.len() == 1 { "peer" } else { "peers" };
             (!names.is_empty()).then(|| format!("{noun} {}", list(names, "and")))
         };
+        // Other peers substitute for offline ones, but a part-time one only for its like.
+        let storing = || members.iter().filter(|member| stores(&member.peer));
+        let online = storing().filter(|member| member.peer.is_online()).count();
+        let has_failure = storing().any(|it| !it.peer.is_online() && !it.peer.resting);
         named(|member| !member.peer.is_online())
+            .filter(|_| has_failure || online < needed.max(self.layout.copies()))
             .map(|peers| format!("{peers} to come online"))
             .or_else(|| named(is_full).map(|peers| format!("free space on {peers}")))
     }
@@ -242,6 +247,23 @@ mod tests {
         assert_eq!(waiting(&state), "garbage collection to be resumed");
         state.0.targets.clear();
         assert_eq!(waiting(&state), "", "nothing is pending");
+    }
+
+    #[test]
+    fn free_space_does_not_rise_while_a_machine_is_off() {
+        let (_, mut members) = cluster("uuuu", &[]);
+        let stats = PeerStats { store_free_bytes: Some(1 << 20), ..PeerStats::default() };
+        members.iter_mut().for_each(|member| member.stats = Some(stats.clone()));
+        let free = |last: &mut crate::LastSpace, members: &[PeerStatus]| {
+            Capacity::assess(&Default::default(), &last.complete(members), three())
+                .unwrap()
+                .free_bytes
+        };
+        let mut last = crate::LastSpace::default();
+        let before = free(&mut last, &members);
+        members[1..].iter_mut().for_each(|member| member.stats = None);
+        assert_eq!(free(&mut last, &members), before);
+        assert_eq!(free(&mut Default::default(), &members), before, "after a restart");
     }
 
     #[test]

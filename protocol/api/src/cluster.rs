@@ -38,6 +38,9 @@ pub struct Peer {
     /// Whether draining has finished, so that the peer can be removed safely.
     #[serde(default)]
     pub drained: bool,
+    /// Whether it is a part-time member that is off, but not yet for too long.
+    #[serde(default)]
+    pub resting: bool,
     /// Multiaddresses, including the peer id.
     pub addrs: Vec<String>,
 }

@@ -17,6 +17,9 @@ pub struct CopyCount {
     pub target: Margin,
     /// Whether a file has a block that the reachable members cannot supply.
     pub has_unreadable: bool,
+    /// The files that lack a copy of a block. A copy that rests on a part-time member, or has yet to
+    /// move from its former holder, is not lacking.
+    pub incomplete_files: u64,
     /// For each zone, the files that it lacks and that the loss of another zone would destroy.
     pub zone_backlog: BTreeMap<String, u64>,
     /// The files that cannot be read without the part-time members, until their blocks have moved.

@@ -66,6 +66,9 @@ pub struct FsckPage {
     pub problems: Vec<FsckProblem>,
     /// Object versions and pins checked for this page.
     pub checked: u64,
+    /// Those without a problem that have copies on part-time members which are off.
+    #[serde(default)]
+    pub resting: u64,
     /// Every checked entry, if the request has `contents=true`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub contents: Option<Vec<FsckContent>>,

@@ -6,7 +6,7 @@ use utoipa::ToSchema;
 
 use super::class_status::{ClassStatus, stores};
 use super::disk::DiskState;
-use super::{Attendance, Capacity, CapacityState, Peer, PeerStatus, RepairStatus, SafetyFacts};
+use super::{Capacity, CapacityState, Peer, PeerStatus, RepairStatus, SafetyFacts};
 
 /// Maximum number of peer names listed in one sentence.
 const NAMES_MAX: usize = 5;
@@ -58,9 +58,7 @@ impl Health {
     /// Assesses a cluster that keeps `copies` replicas of each block. `has_leader` says whether a
     /// leader backed by a majority has responded recently.
     ///
-    /// The failure tolerance is a lower bound: an offline peer counts as a missing replica until it
-    /// returns or is removed, even if repair has replaced its blocks. The weakest class in use and
-    /// degraded writes lower it.
+    /// The failure tolerance is a lower bound. The weakest class in use and degraded writes lower it.
     #[must_use]
     pub fn assess(
         peers: &[Peer],
@@ -101,7 +99,7 @@ impl Health {
                     let holders = names(peers, |peer| facts.is_sole_holder(peer), "or");
                     problems.push(format!("some files have one copy (on {holders})"));
                 }
-                describe(peers, &facts.attendance, repair, classes, failures_tolerated, problems)
+                describe(peers, facts, repair, classes, failures_tolerated, problems)
             }
         };
         Self {
@@ -240,12 +238,13 @@ fn write_remedy(peers: &[Peer], writable: u64) -> String {
 /// Describes a cluster that is serving requests.
 fn describe(
     peers: &[Peer],
-    attendance: &Attendance,
+    facts: &SafetyFacts,
     repair: &RepairStatus,
     classes: &ClassStatus,
     tolerated: u64,
     copy_problems: Vec<String>,
 ) -> (HealthState, String) {
+    let attendance = &facts.attendance;
     let is_offline = |peer: &Peer| !peer.is_online() && !attendance.is_resting(peer);
     let total = peers.len();
     let resting = count(peers, |peer| attendance.is_resting(peer));
@@ -259,12 +258,14 @@ fn describe(
     problems.extend(copy_problems);
     for coded in &classes.coded {
         problems.extend(coded.unmet.clone());
-        if attendance.offline_holders(peers, coded.width()) > coded.peers_tolerated {
+        if facts.may_be_unreadable(peers, coded) {
             problems.push(format!("some data of class {} may be unreadable", coded.class));
         }
     }
+    let is_moving = repair.blocks_missing_copies > 0 && facts.has_all_copies();
     match repair.blocks_missing_copies {
         0 => {}
+        _ if is_moving => {}
         1 => problems.push("1 block is under-replicated".to_owned()),
         blocks => problems.push(format!("{blocks} blocks are under-replicated")),
     }
@@ -290,7 +291,8 @@ fn describe(
         1 => format!("and 1{more} peer"),
         _ => format!("and {tolerated}{more} peers"),
     };
-    (state, format!("{situation}, {margin} can fail without interrupting service."))
+    let moving = if is_moving { ", data is moving between peers" } else { "" };
+    (state, format!("{situation}{moving}, {margin} can fail without interrupting service."))
 }
 
 fn count(peers: &[Peer], filter: impl Fn(&Peer) -> bool) -> u64 {

@@ -82,7 +82,7 @@ pub use bucket::{
     Bucket, BucketUpdate, Buckets, CREATED_BUCKET_HEADER, CreatedBucket, DefaultRetentionInfo,
     LifecycleRuleInfo, NOT_HOME_HEADER, whole_home_refusal,
 };
-pub use capacity::{Capacity, CapacityState, CodedCapacity};
+pub use capacity::{Capacity, CapacityState, CodedCapacity, LastSpace};
 pub use catalog::{Clusters, Imported, KnownCluster, OwnCatalog, RemoteListing};
 pub use changes::{ChangeList, FeedReset, ObjectChange};
 pub use class::{ClassList, ClassPreview, Conversion};
@@ -125,7 +125,7 @@ pub use object::{
     ContentInfo, Deleted, Listing, Object, ObjectOp, ObjectRequest, ObjectSchema, ObjectStatus,
     RetentionInfo, SetContent, Source, UnreadableList, UploadBegun, Versions,
 };
-pub use peer_details::{NewerNames, PeerDetails, PeerReport};
+pub use peer_details::{NewerNames, PeerDetails, PeerReport, STARVED_LAG_MS};
 pub use permissions::{
     AuditLog, AuditRecord, BUCKET_HEADER, Grant, GrantAccess, Grants, MOUNT_HEADER, OBJECT_HEADER,
     SetGrant, VERSION_HEADER,

@@ -7,6 +7,9 @@ use utoipa::ToSchema;
 
 use super::{CertificateStatus, CopyReport, PeerStats};
 
+/// From this [`PeerDetails::timer_lag_ms`], a member is short of CPU.
+pub const STARVED_LAG_MS: u64 = 25;
+
 /// What a member reports about itself in addition to its statistics.
 // A member of the previous release omits new fields, so each needs a default.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -22,6 +25,10 @@ pub struct PeerDetails {
     pub machine: Option<String>,
     /// What can outdate a count of copies.
     pub copy_report: Option<CopyReport>,
+    /// The log index of the newest Raft membership that it knows, and the ids of its voters.
+    pub voters: Option<(u64, Vec<String>)>,
+    /// How late its timers run, in milliseconds. That is near zero unless it is short of CPU.
+    pub timer_lag_ms: Option<u64>,
     /// The base URL at which clients reach it.
     pub endpoint: Option<String>,
     /// True if it serves plain HTTP on a network, although no setting chose that; otherwise omitted.

@@ -10,8 +10,8 @@ use utoipa::ToSchema;
 use super::doctor::{Finding, Rank, Severity};
 use super::health::list;
 use super::{
-    Attendance, ClassStatus, CopyCount, DiskState, HealthState, Peer, PeerStatus, RepairStatus,
-    Status,
+    Attendance, ClassStatus, CodedClass, CopyCount, DiskState, HealthState, Peer, PeerStatus,
+    RepairStatus, Status,
 };
 
 /// The response header, with the value 1, of a write that may have only one copy for now.
@@ -104,6 +104,12 @@ impl SafetyFacts {
         self.counted.as_ref().is_some_and(|counted| counted.has_unreadable)
     }
 
+    /// Returns whether so many holders of a class are offline that repair may not have made up for them.
+    pub(super) fn may_be_unreadable(&self, peers: &[Peer], coded: &CodedClass) -> bool {
+        self.attendance.offline_holders(peers, coded.width()) > coded.peers_tolerated
+            && (self.counted.is_none() || self.has_unreadable())
+    }
+
     /// Returns whether several peers on one machine are what leaves the files without a margin.
     pub(super) fn shares_machine(&self, peers: &[Peer]) -> bool {
         self.counted.as_ref().is_some_and(|CopyCount { target, .. }| {
@@ -134,10 +140,11 @@ impl SafetyFacts {
         let peers: Vec<Peer> = status.peers.iter().map(|member| member.peer.clone()).collect();
         let health = &status.health;
         let spare = status.classes.spare_holders(&self.attendance, &peers, self.copies);
+        let may_hide_files = spare.is_none() && (self.counted.is_none() || self.has_unreadable());
         let hides_files = |peer: &Peer| !peer.is_online() && self.is_sole_holder(peer);
         if !health.quorum {
             Some("Your files cannot be reached right now")
-        } else if spare.is_none() || peers.iter().any(hides_files) {
+        } else if may_hide_files || peers.iter().any(hides_files) {
             Some("Some files may be only on a machine that is offline")
         } else if self.has_unreadable() {
             Some("Some files cannot be read right now")
@@ -148,16 +155,33 @@ impl SafetyFacts {
         }
     }
 
+    /// Returns whether the count has found every copy, so that whatever repair copies is only moving.
+    pub(super) fn has_all_copies(&self) -> bool {
+        self.counted.as_ref().is_some_and(|it| it.incomplete_files == 0 && it.margin == it.target)
+    }
+
+    /// Returns how many more peers every file can lose. Until the count has finished, this is a lower
+    /// bound from the members' states.
     pub(super) fn losses_tolerated(
         &self,
         peers: &[Peer],
         classes: &ClassStatus,
         repair: &RepairStatus,
     ) -> u64 {
-        if !self.sole_holders.is_empty() {
-            return 0;
+        if self.counted.is_none() && self.sole_holders.is_empty() {
+            return classes.losses_tolerated(&self.attendance, peers, self.copies, repair);
         }
-        classes.losses_tolerated(&self.attendance, peers, self.copies, repair)
+        self.margin(peers).peers
+    }
+
+    /// Returns the margin that the verdict states. It is zero until the count has finished.
+    #[must_use]
+    pub fn margin(&self, peers: &[Peer]) -> Margin {
+        let counted = self.counted.as_ref().filter(|_| self.sole_holders.is_empty());
+        // Without files, the count has the margin of a complete cluster.
+        let holders = peers.iter().filter(|it| it.is_online() && (it.capacity > 0 || it.used > 0));
+        let spare = (holders.count() as u64).saturating_sub(1);
+        counted.map_or_else(Margin::default, |it| it.margin.and(Margin::new(spare, spare)))
     }
 }
 
@@ -167,14 +191,8 @@ impl Safety {
         let peers: Vec<Peer> = status.peers.iter().map(|member| member.peer.clone()).collect();
         // Repair counts the blocks of a failed disk only after its next round.
         let refilling = status.peers.iter().filter(|member| is_refilling(member)).count() as u64;
-        let by_disks = facts
-            .losses_tolerated(&peers, &status.classes, &RepairStatus::default())
-            .saturating_sub(refilling);
-        let by_repair =
-            facts.losses_tolerated(&peers, &status.classes, &status.repair).min(by_disks);
         let counted = facts.counted.as_ref().filter(|_| status.health.lost_objects == 0);
-        let margin = counted.map_or_else(Margin::default, |counted| counted.margin);
-        let margin = margin.and(Margin::new(by_repair, by_repair));
+        let margin = counted.map_or_else(Margin::default, |_| facts.margin(&peers));
         let tolerated = facts.machines_tolerated(&peers, margin);
         let single_copies = !facts.sole_holders.is_empty();
         let is_copying = single_copies

@@ -58,8 +58,9 @@ async fn lost_peers(ctx: &Ctx) -> anyhow::Result<()> {
     wait_for_health(ctx, &url, |status| status.health.lost_objects == 0).await?;
 
     for name in ["a3", "a4"] {
-        eventually(async || shoal(&folder, &[&url], &["cluster", "remove", name]).await?.expect(0))
-            .await?;
+        let remove = ["cluster", "remove", name, "--force"];
+        shoal(&folder, &[&url], &remove[..3]).await?.expect(4)?;
+        eventually(async || shoal(&folder, &[&url], &remove).await?.expect(0)).await?;
     }
     let problems = fsck(&cluster, &url, 7).await?;
     let lost = paths(&problems, FsckState::Lost);

@@ -64,10 +64,8 @@ async fn rejoin_after_wipe(
     let url = cluster.url(name)?;
     dataset::read(&ctx.http, &[&url], stored).await.context("through the wiped peer")?;
     let path = format!("{other}/api/v1/cluster/peers/{former}");
-    call(ctx.http.request(Method::DELETE, &path))
-        .await
-        .done()
-        .context("removing the old member")?;
+    let remove = async || call(ctx.http.request(Method::DELETE, &path)).await.done();
+    eventually(remove).await.context("removing the old member")?;
     ctx.note("a wiped peer rejoined with a new ID, and its old member was removed");
     Ok(())
 }

@@ -34,7 +34,10 @@ const TICKET_TTL_MAX: Duration = Duration::from_secs(30 * 24 * 3600);
 /// How long one request waits for a drain. The client repeats it to wait longer.
 const DRAIN_WAIT_MAX: Duration = Duration::from_secs(300);
 
-/// The poll interval while waiting for a drain.
+/// How long one request waits for a count of copies, which goes on without it.
+const COUNT_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// The poll interval while waiting for a drain or a count.
 const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The timeout for asking a member whether it is a witness.
@@ -133,12 +136,13 @@ async fn check_may_store(api: &Api, member: &Member) -> Result<(), Fault> {
 /// Removes a peer from the cluster.
 ///
 /// The peer is disconnected at once, and can rejoin only with an empty data directory and a new
-/// ticket. Fails if the cluster would lose quorum. An online peer must be drained first, unless
-/// `force` is set. Requires an administrator.
+/// ticket. Fails if the cluster would lose quorum. Unless `force` is set, an online peer must be drained
+/// first, and every file must be readable without an offline one. Requires an administrator.
 #[utoipa::path(delete, path = "/api/v1/cluster/peers/{id}", params(("force" = Option<bool>, Query)),
     responses((status = 204)))]
 pub(super) async fn remove(
     State(api): State<Arc<Api>>,
+    Extension(services): Extension<Arc<Services>>,
     caller: Caller,
     Path(id): Path<String>,
     Query(query): Query<Vec<(String, String)>>,
@@ -148,9 +152,42 @@ pub(super) async fn remove(
     let force = params.flag("force")?.unwrap_or(false);
     caller.must_be_admin()?;
     let member = member(&api, &id).await?;
-    let op = removal(api.node.membership(), &member, force).await?;
+    let mut op = removal(api.node.membership(), &member, force).await?;
+    if !force && member.state != MemberState::Drained {
+        Box::pin(check_copies_without(&api, &services, &member)).await?;
+        // The member may have returned meanwhile, or a voter may have left.
+        op = removal(api.node.membership(), &member, force).await?;
+    }
     proposed(&api, &caller, &headers, op).await?;
     Ok(StatusCode::NO_CONTENT)
+}
+
+/// Refuses to remove an offline member unless a count has found every file on the others.
+async fn check_copies_without(
+    api: &Api,
+    services: &Services,
+    member: &Member,
+) -> Result<(), Fault> {
+    let (env, Member { name, peer, .. }) = (api.node.env(), member);
+    let until = api.now().after(COUNT_WAIT_MAX);
+    while api.now() < until {
+        let status = services.monitor.fresh_status().await?;
+        let is_member = |it: &&api::PeerStatus| it.peer.peer_id == peer.to_string();
+        let is_off = status.peers.iter().find(is_member).is_none_or(|it| !it.peer.is_online());
+        match status.safety.as_ref().and_then(|it| it.counted.as_ref()).filter(|_| is_off) {
+            Some(counted) if counted.has_unreadable => {
+                let detail = format!(
+                    "removing {name} could lose files, which `shoal fsck` lists; turn on the machines \
+                     that are off, or give the files up with `shoal cluster remove {peer} --force`"
+                );
+                return Err(Fault::new(Kind::Conflict, detail));
+            }
+            Some(_) => return Ok(()),
+            None => env.sleep_until(env.now().after(DRAIN_POLL_INTERVAL)).await,
+        }
+    }
+    let detail = format!("Shoal is still checking that the other peers have the files of {name}");
+    Err(Fault::busy(detail, COUNT_WAIT_MAX))
 }
 
 /// Says which members have the token in `admin-token`, and whether their removal revokes it.

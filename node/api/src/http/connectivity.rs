@@ -9,7 +9,7 @@ use protocol_base::address::AddressKind::{self, Lasting, Numeric, Private};
 use protocol_base::invite::Ticket;
 
 use super::documents::time_text;
-use super::link_record::{Evidence, lookup_text};
+use super::link_record::{Evidence, local_name_text, lookup_text};
 
 const OPEN_A_PORT: &str = "Forward Shoal's peer port on the router and give this home's name to \
                            `shoald setup --announce`, run `shoald setup --upnp`, or use a relay.";
@@ -62,16 +62,17 @@ pub(super) fn unreachable_inviter(
     name: Option<(&str, Lookup)>,
     reply: &Ticket,
 ) -> String {
-    let unresolved = name.filter(|(_, lookup)| !matches!(lookup, Lookup::Found(_)));
-    let unresolved = unresolved.map(|(name, lookup)| {
+    let unresolved = name.and_then(|(name, lookup)| {
         let fix = match lookup {
             Lookup::Failed => "Check this machine's name server, and try again",
-            Lookup::Missing | Lookup::Found(_) => {
-                "Ask your friend for an invitation with the right name"
-            }
+            Lookup::Missing => "Ask your friend for an invitation with the right name",
+            Lookup::Found(_) => "Ask your friend to check their dynamic DNS, or to get a public address from their provider",
         };
-        let fault = lookup_text(name, &lookup);
-        format!("{fault}. {fix}. If your own home can be reached, they can run this instead")
+        let fault = match lookup {
+            Lookup::Found(_) => local_name_text(name, &lookup)?,
+            Lookup::Failed | Lookup::Missing => lookup_text(name, &lookup),
+        };
+        Some(format!("{fault}. {fix}. If your own home can be reached, they can run this instead"))
     });
     let by_addresses = match (AddressKind::of(addresses), AddressKind::of(&reply.addresses)) {
         (Private, _) => {

@@ -6,9 +6,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use futures::future::BoxFuture;
 use node_drivers::env::real::RealEnv;
 use node_peer::node::Node;
-use protocol_api::Status;
 use protocol_api::alerts::Tracker;
 use protocol_api::doctor::{self, Facts};
+use protocol_api::{LastSpace, Status};
 use protocol_base::{Fault, Kind};
 
 use super::removal;
@@ -27,11 +27,13 @@ pub(super) struct Assessor {
     /// In Unix milliseconds.
     first_seen: Mutex<BTreeMap<FindingKey, u64>>,
     tracker: Mutex<Tracker>,
+    last_space: Mutex<LastSpace>,
 }
 
 impl Assessor {
     pub(super) fn new(node: Node<RealEnv>, facts: FactSource) -> Self {
-        Self { node, facts, first_seen: Mutex::default(), tracker: Mutex::default() }
+        let (first_seen, tracker, last_space) = Default::default();
+        Self { node, facts, first_seen, tracker, last_space }
     }
 
     pub(super) fn tracker(&self) -> MutexGuard<'_, Tracker> {
@@ -39,8 +41,10 @@ impl Assessor {
     }
 
     pub(super) async fn assess(&self, purpose: Purpose) -> Result<Status, Fault> {
-        let (taken, facts) =
-            tokio::join!(Box::pin(snapshot::take(&self.node, purpose)), (self.facts)());
+        let (taken, facts) = tokio::join!(
+            Box::pin(snapshot::take(&self.node, purpose, &self.last_space)),
+            (self.facts)()
+        );
         let (mut status, safety) = taken?;
         let mut facts =
             facts.ok_or_else(|| Fault::new(Kind::Unavailable, "this peer is stopping"))?;

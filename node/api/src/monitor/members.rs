@@ -38,6 +38,7 @@ pub(crate) async fn cluster(node: &Node<RealEnv>) -> Result<api::Cluster, Fault>
             raft: if voters.contains(&RaftId(member.raft_id)) { "voter" } else { "learner" }
                 .to_owned(),
             drained: member.state == MemberState::Drained,
+            resting: view.is_resting(member.peer),
             addrs: addresses.iter().map(|at| format!("{at}/p2p/{}", member.peer)).collect(),
         }
     };
@@ -50,4 +51,25 @@ pub(crate) async fn cluster(node: &Node<RealEnv>) -> Result<api::Cluster, Fault>
         leader: status.leader.and_then(|(_, peer)| peer).map(|peer| peer.to_string()),
         peers,
     })
+}
+
+/// Returns the voters for [`api::PeerDetails::voters`].
+pub(super) fn own_voters(node: &Node<RealEnv>) -> (u64, Vec<String>) {
+    let status = node.meta().status();
+    let voters = status.members.iter().filter(|member| member.is_voter);
+    (status.membership.index(), voters.map(|member| member.peer.to_string()).collect())
+}
+
+/// Marks the newest voters that any member knows. Without a leader, a member that was off cannot
+/// learn that it has lost its vote, and would name the wrong machines to start.
+pub(super) fn show_newest_voters<'a>(
+    node: &Node<RealEnv>,
+    peers: &mut [api::Peer],
+    details: impl Iterator<Item = &'a api::PeerDetails>,
+) {
+    let newest = details.filter_map(|it| it.voters.as_ref()).max();
+    let Some((_, voters)) = newest.filter(|it| it.0 > own_voters(node).0) else { return };
+    for peer in peers {
+        peer.raft = if voters.contains(&peer.peer_id) { "voter" } else { "learner" }.to_owned();
+    }
 }

@@ -17,6 +17,7 @@ mod removal;
 mod requests;
 mod sampler;
 mod snapshot;
+mod starvation;
 mod webhooks;
 
 use std::sync::Arc;
@@ -67,6 +68,8 @@ impl Monitor {
         let assessor = Arc::new(Assessor::new(node.clone(), facts));
         node.env().spawn("monitor.alerts", alerts::run(Arc::clone(&assessor), is_stopping.clone()));
         node.env().spawn("monitor.removal", removal::watch(node.clone(), is_stopping.clone()));
+        let starvation = starvation::watch(node.clone(), is_stopping.clone());
+        node.env().spawn("monitor.starvation", starvation);
         node.env().spawn("monitor.quorum", quorum::log_changes(node.clone(), is_stopping));
         let uptime_ms = node.env().now().as_nanos() / 1_000_000;
         let start_time_s = node.env().wall().as_unix_millis().saturating_sub(uptime_ms) / 1000;

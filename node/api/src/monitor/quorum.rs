@@ -1,20 +1,25 @@
 //! Detects and logs the loss and return of quorum.
 
+use futures::future::join_all;
 use node_drivers::env::real::RealEnv;
 use node_peer::node::Node;
 use node_runtime::env::{Disk, Env};
+use node_services::peers::fetch_stats;
 use protocol_api as api;
 use protocol_base::WallTime;
 use protocol_base::limits::DISK_RESERVE_BYTES_MAX;
 use tracing::{error, info, warn};
 
-use super::{INTERVAL, LOCAL_TIMEOUT, cluster, removal_reason};
+use super::{INTERVAL, LOCAL_TIMEOUT, cluster, members, removal_reason};
 
 /// Consecutive failed checks before a warning. One can fail just because this process was paused.
 const FAILED_CHECKS: u32 = 2;
 
 /// Consecutive failed checks before a warning at startup, when other peers may be starting too.
 const FAILED_CHECKS_AT_STARTUP: u32 = 10;
+
+/// How many members a peer without a leader asks for their voters.
+const ASKED_MAX: usize = 8;
 
 /// A peer that reaches no other member cannot tell whether they are gone or were recovered without it.
 const LOST_MAJORITY: &str = "if another peer was recovered, restart this one with --rejoin TICKET; \
@@ -45,9 +50,20 @@ async fn quorum_error(node: &Node<RealEnv>) -> Option<String> {
     if let Err(stuck) = node.meta().check_disk_progress() {
         return Some(format!("{}; free space on it or check the device", stuck.detail));
     }
-    let cluster = node.env().in_time(LOCAL_TIMEOUT, cluster(node)).await.ok()?;
-    let reason = api::quorum_error(&cluster.peers, node.meta().check_quorum_contact().is_ok())?;
-    Some(with_remedy(&reason, &cluster.peers, node.env().wall()))
+    let mut peers = node.env().in_time(LOCAL_TIMEOUT, cluster(node)).await.ok()?.peers;
+    let (view, has_leader) = (node.peers().view(), node.meta().check_quorum_contact().is_ok());
+    if !has_leader {
+        let others = view.peers().keys().filter(|it| **it != view.own() && view.is_online(**it));
+        let ask = |peer: &_| fetch_stats(&node.objects().rpc, *peer, LOCAL_TIMEOUT);
+        let reports = join_all(others.take(ASKED_MAX).map(ask)).await;
+        let details = reports.iter().flatten().flatten().map(|report| &report.details);
+        members::show_newest_voters(node, &mut peers, details);
+    }
+    let reason = api::quorum_error(&peers, has_leader)?;
+    if view.is_part_time(view.own()) {
+        return Some(format!("{reason}, unless this part-time machine is away from its network"));
+    }
+    Some(with_remedy(&reason, &peers, node.env().wall()))
 }
 
 /// Recovery does harm while a majority of voters is running: when the leader merely stalls, or a

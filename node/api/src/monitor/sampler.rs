@@ -11,7 +11,7 @@ use protocol_metadata::metadata::FeatureLevel;
 
 use super::disks::DiskReporter;
 use super::process::ProcessUsage;
-use super::{INTERVAL, LOCAL_TIMEOUT, RequestMetrics};
+use super::{INTERVAL, LOCAL_TIMEOUT, RequestMetrics, members};
 
 /// Samples kept, one per interval. Rates are measured from the oldest.
 const SAMPLES_MAX: usize = 5;
@@ -84,6 +84,7 @@ fn machine_id(node: &Node<RealEnv>) -> String {
 fn details(node: &Node<RealEnv>, data_dir: DiskStatus) -> PeerDetails {
     let mut details = node.peers().stats().details();
     details.verified_stamp = node.verified_stamp();
+    details.voters = Some(members::own_voters(node));
     details.data_dir_errors = data_dir.errors;
     details.data_dir = Some(data_dir);
     details.copy_report = Some(node.copy_report());

@@ -1,6 +1,7 @@
 //! Builds a status snapshot by querying every online member. Needs no quorum.
 
 use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -11,14 +12,14 @@ use node_services::meta::Freshness;
 use node_services::peers::{View, fetch_stats};
 use protocol_api::doctor::FullDisks;
 use protocol_api::{
-    Attendance, Capacity, ClassFacts, Health, Peer, PeerDetails, PeerStatus, RepairStatus,
-    SafetyFacts, Status,
+    Attendance, Capacity, ClassFacts, Health, LastSpace, Peer, PeerDetails, PeerStatus,
+    RepairStatus, SafetyFacts, Status,
 };
 use protocol_base::wire::{Class, Reply, Request};
 use protocol_base::{Fault, PeerId};
 use protocol_metadata::metadata::{Source, query};
 
-use super::cluster;
+use super::{cluster, members};
 
 /// How long a snapshot waits for a peer.
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -34,9 +35,15 @@ pub(super) enum Purpose {
 pub(super) async fn take(
     node: &Node<RealEnv>,
     purpose: Purpose,
+    last_space: &Mutex<LastSpace>,
 ) -> Result<(Status, SafetyFacts), Fault> {
-    let cluster = cluster(node).await?;
+    let mut cluster = cluster(node).await?;
     let responses = join_all(cluster.peers.iter().map(|peer| query(node, peer))).await;
+    let has_leader = node.meta().check_quorum_contact().is_ok();
+    if !has_leader {
+        let details = responses.iter().filter_map(|it| it.details.as_ref());
+        members::show_newest_voters(node, &mut cluster.peers, details);
+    }
     let mut peers = Vec::new();
     let mut peer_details = BTreeMap::new();
     for (peer, MemberResponse { status, details }) in cluster.peers.iter().zip(responses) {
@@ -49,7 +56,6 @@ pub(super) async fn take(
     repair.is_more |= peers.iter().any(|status| status.peer.is_online() && status.repair.is_none());
     let view = node.peers().view();
     let topology = view.placement().topology();
-    let has_leader = node.meta().check_quorum_contact().is_ok();
     // Several peers can know of the same loss, so their counts cannot be added.
     let lost = peers.iter().filter_map(|status| Some(status.stats.as_ref()?.lost_objects));
     let facts = node.meta().read(Freshness::Local, ClassFacts::read).await?;
@@ -60,8 +66,9 @@ pub(super) async fn take(
             node.env().within(PEER_TIMEOUT, node.conversion_shortage()).await.flatten();
     }
     let attendance = node.meta().read(Freshness::Local, Attendance::read).await?;
-    let mut capacity = Capacity::assess(&attendance, &peers, copies)
-        .map(|capacity| capacity.with_codings(&attendance, &peers, facts.codings()));
+    let spaces = last_space.lock().unwrap_or_else(PoisonError::into_inner).complete(&peers);
+    let mut capacity = Capacity::assess(&attendance, &spaces, copies)
+        .map(|capacity| capacity.with_codings(&attendance, &spaces, facts.codings()));
     if let Some(capacity) = &mut capacity {
         for PeerStatus { peer, stats, .. } in &peers {
             let stats = stats.as_ref().filter(|_| capacity.limited_by.contains(&peer.name));

@@ -212,7 +212,7 @@ function drainDialog(peer, name) {
 export function removeDialog(peer, name) {
   const data = peer.drained
     ? "Its data has been moved."
-    : "It was not drained, so any data that only this peer holds is lost.";
+    : "Shoal first checks that the other machines have every file.";
   return formDialog({
     title: `Remove ${name}`,
     action: "Remove",

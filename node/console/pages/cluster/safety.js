@@ -19,6 +19,29 @@ const TONES = {
 /** @type {Record<string, [string, "bad" | "warn"]>} */
 const SEVERITIES = { failure: ["Failure", "bad"], warning: ["Warning", "warn"] };
 
+/**
+ * The commands in remedies for which the cluster's page has a button.
+ * @type {[command: RegExp, label: string][]}
+ */
+const BUTTONS = [
+  [/^shoal cluster invite$/, "Add a machine"],
+  [/^shoal cluster replace\b/, "Replace"],
+  [/^shoal cluster remove \S+$/, "Remove"],
+  [/^shoal cluster drain \S+$/, "Drain"],
+  [/^shoal cluster set \S+ --part-time$/, "Mark part-time"],
+  [/^shoal cluster upgrade$/, "Upgrade"],
+  [/^shoal gc --resume$/, "Resume collection"],
+];
+
+/** @param {string} remedy */
+function withButtons(remedy) {
+  return remedy.replace(/(?:\b([Rr])un )?`([^`]*)`/g, (whole, initial, command) => {
+    const label = BUTTONS.find(([pattern]) => pattern.test(command))?.[1];
+    const verb = { R: "Choose ", r: "choose " }[String(initial)] ?? "";
+    return label ? `${verb}“${label}”` : whole;
+  });
+}
+
 /** @param {Status} status */
 export function safetyBanner({ safety, health, findings }) {
   const { state, summary } = safety ?? health;
@@ -48,7 +71,7 @@ export function findingList({ findings, time_ms }) {
       ${badge(label, tone)}
       <div>
         <p>${daemonText(text)}${age}</p>
-        <small>${daemonText(remedy ?? "")}</small>
+        <small>${daemonText(withButtons(remedy ?? ""))}</small>
       </div>
     </li>`;
   };

@@ -59,7 +59,7 @@ pub(crate) async fn fsck<E: Env>(
     let exists = context.meta.read(Freshness::Latest, read).await?;
 
     let mut problems = Vec::new();
-    let mut contents = Vec::new();
+    let (mut contents, mut resting) = (Vec::new(), 0);
     let entries = page.entries.into_iter().zip(attributes);
     for (((entry, attributes), mut findings), exists) in entries.zip(survey.findings).zip(exists) {
         contents.push(content(&entry, &attributes));
@@ -73,10 +73,12 @@ pub(crate) async fn fsck<E: Env>(
             Some(_) | None => {}
         }
         let state = findings.state().filter(|_| exists);
+        resting += u64::from(state.is_none() && findings.resting > 0);
         problems.extend(state.map(|state| problem(state, entry, &findings)));
     }
     Ok(FsckPage {
         problems,
+        resting,
         contents: Some(contents),
         checked: roots.len() as u64,
         unreachable_peers: survey.unreachable.into_iter().collect(),

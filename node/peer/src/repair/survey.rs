@@ -9,6 +9,7 @@ use futures::future::join_all;
 use node_runtime::env::Env;
 use node_services::peers::View;
 use protocol_api::FsckState;
+use protocol_base::erasure::Coding;
 use protocol_base::{Cid, Fault, Kind, PeerId};
 use protocol_blocks::repair::{ContentRoots, DagBlock, DagWalk};
 use protocol_blocks::transfer::Margin;
@@ -22,6 +23,8 @@ pub(super) struct DagFindings {
     pub(super) lost: u64,
     pub(super) unavailable: u64,
     pub(super) under_replicated: u64,
+    /// Blocks that lack only the copies which are assigned to resting members.
+    pub(super) resting: u64,
     /// Readable blocks that only other uploads keep. `healed` counts them.
     pub(super) unreferenced: u64,
     /// One of the lost blocks of the DAG. A lost part list leaves the content readable.
@@ -127,7 +130,7 @@ impl<'a, E: Env> Survey<'a, E> {
         }
         let cids: Vec<Cid> = batch.iter().map(|block| block.cid).collect();
         let presence = probe(self.context, &cids).await?;
-        let mut reads = Vec::new();
+        let (view, mut reads) = (self.context.peers.view(), Vec::new());
         for (block, holders) in batch.iter().copied().zip(presence.holders) {
             let findings = &mut self.findings[block.dag];
             if !holders.can_read() {
@@ -139,7 +142,16 @@ impl<'a, E: Env> Survey<'a, E> {
                 self.unreadable.push(LocatedBlock { block, holders });
                 continue;
             }
-            findings.under_replicated += u64::from(!holders.is_complete(self.copies));
+            if !holders.is_complete(self.copies) {
+                let is_resting = holders.forms(block.cid).any(|(key, peers)| {
+                    let assigned = view.assigned(&key).into_iter();
+                    let resting = assigned.filter(|peer| view.is_resting(*peer)).count();
+                    peers.len() + resting
+                        >= key.class().coding().map_or(self.copies, Coding::holders)
+                });
+                *if is_resting { &mut findings.resting } else { &mut findings.under_replicated } +=
+                    1;
+            }
             if block.is_node() {
                 reads.push(read_node(self.context, block, holders.replicas.clone()));
             }

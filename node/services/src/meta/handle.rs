@@ -361,9 +361,17 @@ impl<E: Env> Meta<E> {
             .iter()
             .filter(|node| node.is_voter && node.raft_id != status.raft_id && node.lag.is_some());
         let Some(successor) = others.min_by_key(|node| (node.lag, node.raft_id)) else { return };
-        let transfer =
-            self.on_host(self.raft().trigger().transfer_leader(successor.raft_id.0)).await;
-        if transfer.is_err() {
+        self.hand_over_to(successor.raft_id).await;
+    }
+
+    /// Lengthens this peer's Raft timeouts while its timers run this late.
+    pub fn record_timer_lag(&self, lag: Duration) {
+        self.log().pace().record_lag(lag);
+    }
+
+    /// Transfers leadership to another voter, and waits briefly for that to take effect.
+    pub async fn hand_over_to(&self, successor: RaftId) {
+        if self.on_host(self.raft().trigger().transfer_leader(successor.0)).await.is_err() {
             return;
         }
         let timeout = self.timeouts().scale(TRANSFER_TIMEOUT);

@@ -255,6 +255,10 @@ impl<E: Env> Log<E> {
         self.lock().committed
     }
 
+    pub(super) fn pace(&self) -> &super::pace::Pace {
+        self.flusher.pace()
+    }
+
     pub(super) fn stall_timer(&self) -> &StallTimer {
         self.flusher.stall_timer()
     }

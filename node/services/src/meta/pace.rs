@@ -1,4 +1,4 @@
-//! Lengthens this peer's Raft timeouts while syncs are slow or elections keep failing.
+//! Lengthens this peer's Raft timeouts while syncs are slow, timers run late or elections keep failing.
 //!
 //! A vote needs a sync on the candidate and then one on each voter. If those outlast the election
 //! timeout, every round is abandoned before it ends. A peer measures its own disk, and backs off
@@ -32,6 +32,8 @@ struct State {
     /// The durations of the latest log syncs. Their median ignores a single stall.
     syncs: [Duration; 3],
     is_disk_reported: bool,
+    /// How late this peer's timers run.
+    lag: Duration,
     /// The term of the latest vote.
     term: u64,
     /// The terms in which this peer has voted since it last had a leader.
@@ -42,8 +44,12 @@ impl State {
     fn disk_slowdown(&self) -> u32 {
         let mut syncs = self.syncs;
         syncs.sort_unstable();
-        (1..SLOWDOWN_MAX).find(|it| syncs[1] <= SYNC_ALLOWANCE * *it).unwrap_or(SLOWDOWN_MAX)
+        slowdown(syncs[1])
     }
+}
+
+fn slowdown(delay: Duration) -> u32 {
+    (1..SLOWDOWN_MAX).find(|it| delay <= SYNC_ALLOWANCE * *it).unwrap_or(SLOWDOWN_MAX)
 }
 
 impl Pace {
@@ -65,6 +71,10 @@ impl Pace {
         }
     }
 
+    pub(super) fn record_lag(&self, lag: Duration) {
+        self.lock().lag = lag;
+    }
+
     pub(super) fn record_vote(&self, ballot: Ballot) {
         let mut state = self.lock();
         if ballot.committed {
@@ -79,6 +89,10 @@ impl Pace {
     pub(super) fn stretch(&self, preset: TimeoutPreset) -> u32 {
         let state = self.lock();
         let backoff = 2_u32.saturating_pow(state.rounds.saturating_sub(ROUNDS_BEFORE_BACKOFF));
-        state.disk_slowdown().max(backoff.min(SLOWDOWN_MAX)).div_ceil(preset.factor())
+        state
+            .disk_slowdown()
+            .max(slowdown(state.lag))
+            .max(backoff.min(SLOWDOWN_MAX))
+            .div_ceil(preset.factor())
     }
 }

@@ -25,6 +25,14 @@ impl std::fmt::Display for RaftId {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MembershipAt(pub(super) Option<raft::LogId>);
 
+impl MembershipAt {
+    /// Returns the log index of the change.
+    #[must_use]
+    pub fn index(self) -> u64 {
+        self.0.map_or(0, |id| id.index)
+    }
+}
+
 /// One member of the Raft group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RaftMember {

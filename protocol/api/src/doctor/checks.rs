@@ -59,7 +59,9 @@ pub(super) fn quorum(check: &mut Check, status: &Status, _: &Facts) {
             .report(Failure, format!("no quorum ({count})"), "Set this peer's clock first.")
             .alert_as(Concern::Quorum);
     } else if !status.health.quorum {
-        let remedy = if lacks_majority(online, voters) {
+        let remedy = if status.is_from_part_time() {
+            format!("This part-time machine may just be away from its network. Otherwise: {remedy}")
+        } else if lacks_majority(online, voters) {
             format!(
                 "{remedy} Meanwhile, `shoald --stale-reads true` serves reads. If a majority is lost for good, see `shoald recover --help`."
             )
@@ -104,14 +106,27 @@ pub(super) fn reachability(check: &mut Check, status: &Status, facts: &Facts) {
             count => format!("turn on {count} of {}", health::list(offline_voters, "and")),
         };
     }
+    // Unlike the missing machines, a resting one is known to work.
+    let resting = names(status, |it| status.attendance.is_resting(&it.peer));
+    let resting = resting.filter(|_| has_outage && status.health.quorum);
+    let first_step =
+        resting.iter().map(|it| format!("First turn on {it}, because files need it. "));
+    let first_step = String::from_iter(first_step);
+    if let Some(resting) = &resting {
+        advice = format!("turn on {resting}");
+    }
     for peer in missing() {
         let argument = peer_argument(status, peer);
         let remedy = format!(
-            "Start shoald there, and read its log if it exits. Check the network and the clocks: a peer whose clock is unset cannot connect. If it is permanently lost, run `shoal cluster replace {argument}`, or `shoal cluster remove {argument}`, which needs quorum and gives up the copies on that peer."
+            "{first_step}Start shoald there, and read its log if it exits. Check the network and the clocks: a peer whose clock is unset cannot connect. If it is permanently lost, run `shoal cluster replace {argument}`, or `shoal cluster remove {argument}`, which needs quorum."
         );
         let finding = check.report(Failure, format!("no response from {}", name(peer)), &remedy);
         finding.on(peer).advise(Rank::Urgent, &advice).alert_as(Concern::Machine);
-        finding.causes(Cause::OfflineMachine);
+        finding.causes(if resting.is_some() {
+            Cause::RestingMachines
+        } else {
+            Cause::OfflineMachine
+        });
     }
     for member in &status.peers {
         let Some(stats) = &member.stats else { continue };
@@ -150,7 +165,7 @@ pub(super) fn drains(check: &mut Check, status: &Status, _: &Facts) {
     }
 }
 
-pub(super) fn replication(check: &mut Check, status: &Status, _: &Facts) {
+pub(super) fn replication(check: &mut Check, status: &Status, facts: &Facts) {
     let (repair, storing) = (&status.repair, storage_peers(status).count() as u64);
     if status.health.quorum && status.health.state == HealthState::Unavailable {
         let finding = check.report(
@@ -192,7 +207,14 @@ pub(super) fn replication(check: &mut Check, status: &Status, _: &Facts) {
             finding.follows_from(Cause::LostBlocks);
         }
     }
-    if repair.blocks_missing_copies > 0 {
+    if repair.blocks_missing_copies > 0
+        && facts.safety.as_ref().is_some_and(|it| it.has_all_copies())
+    {
+        check.note(format!(
+            "blocks that are moving between peers: {}",
+            repair.blocks_missing_copies
+        ));
+    } else if repair.blocks_missing_copies > 0 {
         let message = format!("under-replicated blocks: {}", repair.blocks_missing_copies);
         check.report(
             Warning,

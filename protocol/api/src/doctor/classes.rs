@@ -5,7 +5,8 @@ use super::text::conversion;
 use super::{Cause, Check, Facts, Rank};
 use crate::{Peer, Status};
 
-pub(super) fn check(check: &mut Check, status: &Status, _: &Facts) {
+pub(super) fn check(check: &mut Check, status: &Status, facts: &Facts) {
+    let counted = facts.safety.as_ref().and_then(|it| it.counted.as_ref());
     let classes = &status.classes;
     let peers: Vec<Peer> = status.peers.iter().map(|member| member.peer.clone()).collect();
     let mut absent = peers.iter().filter(|peer| !peer.is_online()).peekable();
@@ -20,12 +21,16 @@ pub(super) fn check(check: &mut Check, status: &Status, _: &Facts) {
             check.report(severity, unmet, remedy).about(class).advise(Rank::Urgent, advice);
         }
         let remedy = "Start the offline peers, or replace those that are lost for good.";
-        if offline > coded.peers_tolerated {
+        if offline > coded.peers_tolerated && counted.is_none_or(|it| it.has_unreadable) {
             check
                 .report(Failure, format!("some data of class {class} may be unreadable"), remedy)
                 .about(class)
                 .follows_from(Cause::RestingMachines);
-        } else if !is_night && offline > 0 && offline == coded.peers_tolerated {
+        } else if !is_night
+            && offline > 0
+            && offline >= coded.peers_tolerated
+            && counted.is_none_or(|it| it.margin.peers == 0)
+        {
             check
                 .report(Warning, format!("class {class} may not survive another loss"), remedy)
                 .about(class);

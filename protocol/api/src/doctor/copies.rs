@@ -11,7 +11,10 @@ pub(super) fn margin(check: &mut Check, status: &Status, facts: &Facts) {
     if safety.has_unreadable() {
         let remedy = "Start any offline machine and reconnect any missing disk. `shoal fsck` lists the files.";
         let finding = check.report(Warning, "some files cannot be read right now", remedy);
-        finding.follows_from(Cause::LostBlocks).rank = Rank::Exposed;
+        let is_lost = status.health.lost_objects > 0;
+        finding
+            .follows_from(if is_lost { Cause::LostBlocks } else { Cause::RestingMachines })
+            .rank = Rank::Exposed;
     }
     if let Some(risk) = safety.site_risk() {
         let remedy = "Keep the machines of every site on until Shoal has finished copying.";

@@ -71,7 +71,7 @@ pub(crate) enum Rank {
 pub(super) enum Cause {
     FewMachines,
     OfflineMachine,
-    /// Only part-time machines are off, and the layout does not work without them.
+    /// Part-time machines are off, and the cluster does not work without them.
     RestingMachines,
     LostBlocks,
     /// A disk is short of space, and deleting the cluster's files would not help.

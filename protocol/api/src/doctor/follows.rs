@@ -98,19 +98,13 @@ fn remedy(follow: &FollowInfo) -> Option<String> {
     })
 }
 
-/// The friend chose the folder's name, so no remedy may read as an instruction to publish it.
+/// Not publishing is the owner's choice, and so no fault.
 pub(super) fn followers(check: &mut Check, _: &Status, facts: &Facts) {
     for StalledFollower { friend, folder, cause } in &facts.stalled_followers {
         let (reason, remedy) = match cause {
             StallCause::Unpublished => {
-                let is_bucket = folder.matches('/').count() == 1;
-                let flag = if is_bucket { "--bucket" } else { "--folder" };
-                let name = shell_word(folder.trim_end_matches('/'));
-                let remedy = format!(
-                    "If that is intended, ask {friend} to stop following it. Only if your whole \
-                     audience may read it, run `shoal publish {flag} {name}`."
-                );
-                ("the folder is not published", remedy)
+                check.note(format!("{friend} follows {folder}, which is not published"));
+                continue;
             }
             StallCause::Clock => (
                 "the clocks of the two clusters differ",

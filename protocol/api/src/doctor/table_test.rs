@@ -147,7 +147,7 @@ const ROWS: &[Row] = &[
     }),
     ("lone-machine", Warning, "death of the only machine", SILENT, |s, f| {
         s.peers.truncate(1);
-        f.receivers = Some(Ok(Receivers { messages: vec![1], heartbeats: Vec::new() }));
+        f.receivers = Some(Ok(Receivers { messages: vec![1], ..Receivers::default() }));
     }),
     ("certificates", Failure, "the certificate of b expired", ALERTS, |s, _| {
         let expired = CertificateStatus { kind: "peer".into(), ..CertificateStatus::default() };
@@ -166,7 +166,7 @@ const ROWS: &[Row] = &[
             Some(Ok(from_value(json!({ "provider": provider, "warnings": warnings })).unwrap()));
     }),
     ("followers", Warning, PRIVATE, !ALERTS, |_, f| {
-        let cause = protocol_metadata::metadata::follows::StallCause::Unpublished;
+        let cause = protocol_metadata::metadata::follows::StallCause::Clock;
         let (friend, folder) = ("ben".into(), PRIVATE.into());
         f.stalled_followers = vec![crate::StalledFollower { friend, folder, cause }];
     }),

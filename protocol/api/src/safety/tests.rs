@@ -37,7 +37,11 @@ fn cluster(layout: &str) -> TestCluster {
     let copies = u8::try_from(layout.matches(['s', 'S', 'd', 'D']).count().min(3)).unwrap();
     status.replicas = copies.into();
     let target = Margin::new(u64::from(copies) - 1, 0);
-    let counted = Some(CopyCount { margin: target, target, ..CopyCount::default() });
+    let online = layout.matches(['S', 'D']).count() as u64;
+    let spare = target.peers.checked_sub(layout.matches(['s', 'd']).count() as u64);
+    let (margin, has_unreadable) =
+        (Margin::new(spare.unwrap_or(0), 0), spare.is_none() && online > 2);
+    let counted = Some(CopyCount { margin, target, has_unreadable, ..CopyCount::default() });
     let facts = SafetyFacts {
         is_verified: true,
         counted,
@@ -50,6 +54,12 @@ fn cluster(layout: &str) -> TestCluster {
 impl TestCluster {
     fn counted(&mut self) -> &mut CopyCount {
         self.facts.counted.as_mut().unwrap()
+    }
+
+    /// Sets a count that has found every file readable.
+    fn count(&mut self, margin: u64, target: u64) {
+        let (margin, target) = (Margin::new(margin, 0), Margin::new(target, 0));
+        *self.counted() = CopyCount { margin, target, ..CopyCount::default() };
     }
 
     #[track_caller]
@@ -92,7 +102,7 @@ fn each_layout_gets_its_margin_and_advice() {
 fn a_night_is_no_fault_until_a_machine_is_overdue() {
     let mut night = cluster("SSSdddddd");
     night.facts.is_verified = false;
-    (night.counted().margin, night.counted().target) = (Margin::new(1, 0), Margin::new(1, 0));
+    night.count(1, 1);
     let words = "at least 2 of 3 copies are online); there is nothing to do";
     assert!(!night.check("safe", 1, words).settled);
     let Status { health, findings, .. } = &night.status;
@@ -147,6 +157,7 @@ fn an_empty_repair_plan_is_not_settled_until_it_is_verified() {
 #[test]
 fn a_failed_disk_counts_until_its_blocks_are_refilled() {
     let mut pair = cluster("SSW");
+    pair.count(0, 1);
     let refilling = PeerStats { missing_bytes: 1, ..PeerStats::default() };
     let disks = vec![DiskStatus {
         path: "/usb".to_owned(),
@@ -170,8 +181,47 @@ fn the_weakest_class_sets_the_margin() {
     {
         let mut coded = cluster(layout);
         coded.status.classes.coded.push(CodedClass { peers_tolerated: 1, ..CodedClass::default() });
+        coded.count(tolerated, 1);
+        coded.counted().has_unreadable = state == "unavailable";
         coded.check(state, tolerated, "files");
     }
+}
+
+#[test]
+fn a_rebuild_counts_the_dead_machine_once() {
+    let mut rebuild = cluster("SSSs");
+    rebuild.status.repair.blocks_missing_copies = 8;
+    rebuild.status.repair.blocks_by_missing_copies = vec![8];
+    let safety = rebuild.check("repairing", 1, "");
+    assert!(!safety.summary.contains("could lose"), "{safety:?}");
+}
+
+#[test]
+fn copies_that_only_move_are_no_fault() {
+    let mut join = cluster("SSSS");
+    join.status.repair.blocks_missing_copies = 8;
+    join.status.repair.blocks_by_missing_copies = vec![8];
+    assert!(!join.check("repairing", 2, "").settled);
+    let Status { health, findings, .. } = &join.status;
+    assert!(
+        health.state == HealthState::Healthy && health.summary.contains("moving"),
+        "{health:?}"
+    );
+    assert_eq!(findings.as_deref(), Some(&[][..]));
+}
+
+#[test]
+fn files_that_need_a_resting_machine_make_one_finding_that_names_it() {
+    let mut night = cluster("SSsd");
+    night.status.classes.coded.push(CodedClass { peers_tolerated: 1, ..CodedClass::default() });
+    night.counted().has_unreadable = true;
+    night.check("unavailable", 0, "turn on a3");
+    assert_eq!(
+        night.status.findings.as_ref().map(Vec::len),
+        Some(1),
+        "{:?}",
+        night.status.findings
+    );
 }
 
 #[test]

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use node_peer::Node;
 use node_services::meta::Freshness;
+use protocol_api::{CopyReport, Peer, SafetyFacts};
 use protocol_base::erasure::{Coding, StorageClass};
 use protocol_base::limits::LIST_ROWS_MAX;
 use protocol_base::{Cid, OwnerId, PeerId};
@@ -13,26 +15,64 @@ use protocol_metadata::metadata::{Source, query};
 
 use super::cluster::{Cluster, Host};
 use super::holdings;
+use crate::SimEnv;
 
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A claim covers an upload from its acknowledgement, which follows its commit within this time.
 const ACKNOWLEDGEMENT_DELAY: Duration = Duration::from_secs(3);
 
+/// How often a peer is asked before it must have finished counting.
+const ATTEMPTS_MAX: u32 = 30;
+
+struct Claim {
+    margin: Margin,
+    /// No claim is higher, even if surplus copies exist.
+    target: Margin,
+    /// The roots that the claim covers.
+    roots: BTreeSet<Cid>,
+}
+
 /// Asks a peer for its claim and checks it. Returns the claim, or `None` if the peer made none.
 ///
 /// # Errors
 /// Names a block that would not survive the claimed losses.
 pub async fn check(cluster: &Cluster, via: &Host) -> Result<Option<Margin>, String> {
-    let Some((margin, roots)) = ask(cluster, via).await else { return Ok(None) };
+    let Some(Claim { margin, roots, .. }) = ask(cluster, via).await else { return Ok(None) };
+    check_margin(cluster, via, margin, &roots).map(|()| Some(margin))
+}
+
+/// Waits for a peer's claim in a stable cluster, and checks that it is exact.
+///
+/// # Errors
+/// Like [`check`]. Also if the peer makes no claim, or every block would survive one more loss.
+pub async fn check_exact(cluster: &Cluster, via: &Host) -> Result<Margin, String> {
+    for _ in 0..ATTEMPTS_MAX {
+        let Some(Claim { margin, target, roots }) = ask(cluster, via).await else { continue };
+        check_margin(cluster, via, margin, &roots)?;
+        let higher = Margin { peers: margin.peers + 1, ..margin };
+        if margin.peers < target.peers && check_margin(cluster, via, higher, &roots).is_ok() {
+            return Err(format!("n{} claims only {margin:?}", via.number));
+        }
+        return Ok(margin);
+    }
+    Err(format!("n{} never finished counting", via.number))
+}
+
+fn check_margin(
+    cluster: &Cluster,
+    via: &Host,
+    margin: Margin,
+    roots: &BTreeSet<Cid>,
+) -> Result<(), String> {
     if margin == Margin::default() {
-        return Ok(Some(margin));
+        return Ok(());
     }
     let mut running = cluster.hosts();
     running.retain(|host| host.node().is_some());
     for root in roots {
         // A node that a segment has compressed cannot be parsed here.
-        let blocks = holdings::blocks(cluster, root, 0).unwrap_or_else(|_| [(root, 0)].into());
+        let blocks = holdings::blocks(cluster, *root, 0).unwrap_or_else(|_| [(*root, 0)].into());
         for cid in blocks.into_keys() {
             let mut forms = [cid]
                 .into_iter()
@@ -45,13 +85,31 @@ pub async fn check(cluster: &Cluster, via: &Host) -> Result<Option<Margin>, Stri
             }
         }
     }
-    Ok(Some(margin))
+    Ok(())
 }
 
-/// Returns a peer's claim and the roots that it covers, unless a peer stopped or found damage meanwhile.
-async fn ask(cluster: &Cluster, via: &Host) -> Option<(Margin, BTreeSet<Cid>)> {
-    let earlier = live_uploads(via).await?;
+/// Returns the margin that a peer's verdict states, and the one that placement aims at.
+async fn stated_margin(
+    node: &Node<SimEnv>,
+    reports: &BTreeMap<PeerId, CopyReport>,
+) -> Option<(Margin, Margin)> {
+    let counted = node.count_copies(reports).await?;
+    let (view, target) = (node.peers().view(), counted.target);
+    let topology = view.placement().topology();
+    let peers = Vec::from_iter(topology.peers().iter().map(|placed| Peer {
+        capacity: placed.capacity_bytes,
+        state: if view.is_online(placed.id) { "alive" } else { "dead" }.to_owned(),
+        ..Peer::default()
+    }));
+    let facts = SafetyFacts { counted: Some(counted), ..SafetyFacts::new(topology.copies()) };
+    Some((facts.margin(&peers), target))
+}
+
+/// Returns a peer's claim, unless a peer stopped or found damage meanwhile.
+async fn ask(cluster: &Cluster, via: &Host) -> Option<Claim> {
+    let earlier = live_uploads(via).await;
     cluster.world.clock().sleep(ACKNOWLEDGEMENT_DELAY).await;
+    let earlier = earlier?;
     let collect = || -> BTreeMap<PeerId, _> {
         let report = |host: &Arc<Host>| Some((host.machine.peer(), host.node()?.copy_report()));
         cluster.hosts().iter().filter_map(report).collect()
@@ -59,11 +117,11 @@ async fn ask(cluster: &Cluster, via: &Host) -> Option<(Margin, BTreeSet<Cid>)> {
     let stamps = || Vec::from_iter(collect().into_iter().map(|(peer, it)| (peer, it.stamp)));
     let reports = collect();
     let stamps_before = stamps();
-    let request = via.call(TIMEOUT, async move |node| Ok(node.count_copies(&reports).await));
-    let counted = request.await?.ok()??;
+    let request = via.call(TIMEOUT, async move |node| Ok(stated_margin(&node, &reports).await));
+    let (margin, target) = request.await?.ok()??;
     let later = live_uploads(via).await?;
     let roots = earlier.intersection(&later).map(|(_, root)| *root).collect();
-    (stamps() == stamps_before).then_some((counted.margin, roots))
+    (stamps() == stamps_before).then_some(Claim { margin, target, roots })
 }
 
 async fn live_uploads(via: &Host) -> Option<BTreeSet<(OwnerId, Cid)>> {

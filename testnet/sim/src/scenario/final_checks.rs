@@ -15,7 +15,7 @@ use protocol_metadata::metadata::{ObjectName, ObjectVersion, Source, query};
 
 use super::cluster::{Cluster, Host};
 use super::requests::{self, Client, fetch, object_name};
-use super::{garbage, redundancy};
+use super::{claims, garbage, redundancy, returns};
 use crate::SimEnv;
 use crate::history::Condition;
 use crate::oracle::Object;
@@ -81,6 +81,15 @@ pub(super) async fn run(cluster: &Arc<Cluster>, mut prng: Prng) {
         violations.into_iter().for_each(|violation| report(cluster, violation));
     }
     redundancy::check(cluster).await.into_iter().for_each(|violation| report(cluster, violation));
+    let host = verifier.any_host(&mut prng);
+    if let Err(detail) = claims::check_exact(cluster, host).await {
+        cluster.oracle.record_violation(Property::Synced, detail);
+    }
+    if prng.chance(1, 4)
+        && let Err(detail) = returns::check(cluster, host).await
+    {
+        cluster.oracle.record_violation(Property::Heals, detail);
+    }
     if let Some(detail) = garbage::find(cluster).await {
         cluster.oracle.record_violation(Property::Collected, detail);
     }
@@ -153,7 +162,7 @@ struct Verifier<'a> {
 }
 
 impl Verifier<'_> {
-    fn any_host(&self, prng: &mut Prng) -> &Host {
+    fn any_host(&self, prng: &mut Prng) -> &Arc<Host> {
         let index = prng.index(self.hosts.len()).unwrap_or(0);
         &self.hosts[index]
     }

@@ -34,13 +34,7 @@ fn on_peers(peers: u8, test: impl AsyncFnOnce(&Arc<Cluster>)) {
 
 /// Returns the first peer's next claim, after checking it against the disks.
 async fn spare_peers(cluster: &Cluster) -> u64 {
-    for _ in 0..30 {
-        if let Some(margin) = claims::check(cluster, &cluster.hosts()[0]).await.unwrap() {
-            return margin.peers;
-        }
-        cluster.world.clock().sleep(Duration::from_secs(1)).await;
-    }
-    panic!("the peer never finished counting");
+    claims::check_exact(cluster, &cluster.hosts()[0]).await.unwrap().peers
 }
 
 #[test]
@@ -72,6 +66,26 @@ fn a_peer_that_returns_without_the_files_is_no_copy() {
         hosts[0].boot();
         hosts[1].boot();
         assert_eq!(spare_peers(cluster).await, 0);
+    });
+}
+
+#[test]
+fn a_rebuild_neither_hides_nor_invents_a_copy() {
+    let slow_rebuild = |plan: &mut Plan| {
+        plan.replicas = ReplicaCount::new(3).unwrap();
+        plan.zones.fill(Zone::default());
+        plan.heal.away = Duration::from_secs(60);
+    };
+    on_cluster(1, 4, slow_rebuild, async |cluster| {
+        let (clock, hosts) = (cluster.world.clock(), cluster.hosts());
+        for _ in 0..12 {
+            store(&hosts[0].node().unwrap(), 4_000).await;
+        }
+        hosts[3].crash(CrashKind::Power);
+        clock.sleep(Duration::from_secs(20)).await;
+        assert_eq!(spare_peers(cluster).await, 1);
+        clock.sleep(Duration::from_secs(120)).await;
+        assert_eq!(spare_peers(cluster).await, 2, "although the dead peer is still a member");
     });
 }
 

@@ -408,6 +408,7 @@ mod tests {
             state: "alive".to_owned(),
             raft: "voter".to_owned(),
             drained: false,
+            resting: false,
             addrs: Vec::new(),
         };
         vec![

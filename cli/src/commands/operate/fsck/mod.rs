@@ -28,12 +28,14 @@ struct Totals {
     removed: Vec<FsckProblem>,
     unavailable: u64,
     under_replicated: u64,
+    resting: u64,
     unreachable_peers: BTreeSet<String>,
 }
 
 impl Totals {
     fn add(&mut self, page: &FsckPage) {
         self.checked += page.checked;
+        self.resting += page.resting;
         self.unreachable_peers.extend(page.unreachable_peers.iter().cloned());
         for problem in &page.problems {
             match problem.state {
@@ -132,8 +134,15 @@ async fn check(
             break;
         }
     }
-    let Totals { checked, lost, removed, unavailable, under_replicated, unreachable_peers } =
-        &totals;
+    let Totals {
+        checked,
+        lost,
+        removed,
+        unavailable,
+        under_replicated,
+        resting,
+        unreachable_peers,
+    } = &totals;
     if json {
         let mut fields = vec![
             ("checked", json!(checked)),
@@ -141,6 +150,7 @@ async fn check(
             ("removed", json!(removed.len())),
             ("unavailable", json!(unavailable)),
             ("under_replicated", json!(under_replicated)),
+            ("resting", json!(resting)),
             ("unreachable_peers", json!(unreachable_peers)),
         ];
         if let Some(Repaired { count, only_in_source }) = repaired {
@@ -152,6 +162,9 @@ async fn check(
             "Checked {checked} versions and pins: {lost} lost, {unavailable} unavailable, \
              {under_replicated} under-replicated."
         ))?;
+        if *resting > 0 {
+            output::line(&format!("{resting} have a copy on a part-time machine that is off."))?;
+        }
         if delete_lost {
             let count = removed.len();
             output::line(&format!("Removed {count} of the {lost} lost versions and pins."))?;

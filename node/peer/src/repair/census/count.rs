@@ -73,7 +73,8 @@ pub(super) async fn count<E: Env>(context: &ObjectContext<E>) -> Result<CopyCoun
             needs_part_time: false,
         };
         let mut copies = vec![empty; roots.len()];
-        let mut survey = Survey::new(context, &roots, 1);
+        let replicas = context.peers.view().placement().topology().copies().get();
+        let mut survey = Survey::new(context, &roots, replicas);
         while !survey.step().await?.is_empty() {
             let view = context.peers.view();
             survey.readable.iter().for_each(|it| copies[it.block.dag].add(&view, it));
@@ -86,6 +87,7 @@ pub(super) async fn count<E: Env>(context: &ObjectContext<E>) -> Result<CopyCoun
                 continue;
             }
             total.margin = total.margin.and(copies[index].margin);
+            total.incomplete_files += u64::from(findings.under_replicated > 0);
             total.night_backlog += u64::from(copies[index].needs_part_time);
             for zone in std::mem::take(&mut copies[index].lacking_zones) {
                 *total.zone_backlog.entry(zone).or_default() += 1;

@@ -109,6 +109,7 @@ impl CensusState {
         let is_final = current.margin == current.target
             && !current.has_unreadable
             && current.night_backlog == 0
+            && current.incomplete_files == 0
             && last.conditions.members.keys().all(|peer| {
                 last.reports.contains_key(peer) || last.conditions.resting.contains(peer)
             });
@@ -173,7 +174,7 @@ async fn run<E: Env>(context: RepairContext<E>, conditions: Conditions, reports:
 }
 
 fn resting(view: &View) -> impl Iterator<Item = PeerId> {
-    view.peers().keys().copied().filter(|peer| view.is_excused(*peer) && !view.is_online(*peer))
+    view.peers().keys().copied().filter(|peer| view.is_resting(*peer))
 }
 
 /// Returns the margin that placement gives the weakest class in use, without the resting members.

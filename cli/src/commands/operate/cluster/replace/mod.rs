@@ -89,7 +89,9 @@ pub(crate) async fn run(
                 if failing_since.is_none() {
                     output::warning(&format!("retrying: {}", fault.detail));
                 }
-                if failing_since.get_or_insert_with(Instant::now).elapsed() > OUTAGE_MAX {
+                let elapsed = failing_since.get_or_insert_with(Instant::now).elapsed();
+                // A peer is busy for as long as it counts the copies.
+                if elapsed > OUTAGE_MAX && fault.kind != Kind::Busy {
                     fault.detail += "; run the command again to continue the replacement";
                     return Err(fault.into());
                 }
@@ -239,7 +241,6 @@ impl ReplaceCommand {
     }
 
     async fn remove_offline(&mut self) -> Result<(), Fault> {
-        // The question comes first, because a check would go stale while it waits for an answer.
         if !self.is_confirmed {
             let Replacement { old_name, old_id, .. } = &self.plan;
             confirm(&format!(
@@ -248,12 +249,10 @@ impl ReplaceCommand {
             .await?;
             self.is_confirmed = true;
         }
-        if removal::is_redundant(&self.endpoints, &self.plan).await? {
-            let snapshot = observe(&self.endpoints).await?;
-            if self.plan.clone().step(&snapshot) == Step::RemoveOffline {
-                removal::remove(&self.endpoints, &self.plan).await?;
-                self.has_removed = true;
-            }
+        let snapshot = observe(&self.endpoints).await?;
+        if self.plan.clone().step(&snapshot) == Step::RemoveOffline {
+            removal::remove(&self.endpoints, &self.plan).await?;
+            self.has_removed = true;
         }
         Ok(())
     }

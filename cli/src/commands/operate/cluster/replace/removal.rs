@@ -4,13 +4,12 @@ use cli_base::target::segment;
 use cli_client::endpoint::Endpoints;
 use cli_client::request::ApiRequest;
 use cli_client::status::Snapshot;
-use protocol_api::{Capacity, FsckPage, FsckState};
+use protocol_api::Capacity;
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
 
 use super::super::member_removal;
 use super::step::Replacement;
-use crate::common::jobs::PAGE_TIMEOUT;
 
 /// Refuses to take the old machine out if the others cannot hold the data.
 pub(super) fn check_room(snapshot: &Snapshot, plan: &Replacement) -> Result<(), Fault> {
@@ -30,7 +29,7 @@ pub(super) async fn drain(endpoints: &Endpoints, plan: &Replacement) -> Result<(
     unless_removed(request.execute(endpoints).await)
 }
 
-/// Never forces, so the cluster refuses if an undrained peer has come back.
+/// Never forces, so the cluster refuses if an undrained peer has come back, or has the only copy of a file.
 pub(super) async fn remove(endpoints: &Endpoints, plan: &Replacement) -> Result<(), Fault> {
     let removal = member_removal::remove(endpoints, &plan.old_id, &plan.old_name, false);
     unless_removed(Box::pin(removal).await)
@@ -41,34 +40,5 @@ fn unless_removed(result: Result<(), Fault>) -> Result<(), Fault> {
         // The status can list a member for a moment after its removal.
         Err(fault) if fault.kind == Kind::NotFound => Ok(()),
         result => result,
-    }
-}
-
-/// Checks that every file is readable without the old machine. Returns false if that machine
-/// responded, because the check then counted its copies.
-///
-/// # Errors
-/// [`Kind::Conflict`] if a file is unreadable.
-pub(super) async fn is_redundant(endpoints: &Endpoints, plan: &Replacement) -> Result<bool, Fault> {
-    let mut after: Option<String> = None;
-    loop {
-        let request = ApiRequest::get("fsck", "check the stored objects")
-            .parameter_if("after", after)
-            .timeout(PAGE_TIMEOUT);
-        let page: FsckPage = request.send(endpoints).await?;
-        if page.problems.iter().any(|problem| problem.state == FsckState::Unavailable) {
-            let detail = format!(
-                "removing {} could lose files, which `shoal fsck` lists; start the offline peers and run this again, or give the files up with `shoal cluster remove {} --force`",
-                plan.old_name, plan.old_id
-            );
-            return Err(Fault::new(Kind::Conflict, detail));
-        }
-        if page.checked > 0 && !page.unreachable_peers.contains(&plan.old_name) {
-            return Ok(false);
-        }
-        after = page.next;
-        if after.is_none() {
-            return Ok(true);
-        }
     }
 }
