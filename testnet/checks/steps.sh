@@ -311,7 +311,7 @@ step_home() { e2e machines home alerts_arrive; }
 
 step_friends() {
     export_releases
-    e2e machines friends two_homes links relays discovery
+    e2e machines friends two_homes links relays discovery returns
 }
 
 step_applications() {
