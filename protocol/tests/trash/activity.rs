@@ -28,7 +28,7 @@ fn an_undo_keeps_the_work_before_and_after_its_row() {
         let cluster = &mut cluster();
         cluster.set_versioning(true);
         cluster.admin(grant(bucket, "ann", Access::Write));
-        keep_deleted(cluster, bucket, Some(86_400_000)).unwrap();
+        keep_deleted(cluster, "docs", Some(86_400_000)).unwrap();
         cluster.pass(1000);
         let at = |key: &str| format!("{bucket}/{key}");
         let keys = ["a", "b", "c", "d", "e"];
@@ -57,6 +57,18 @@ fn an_undo_keeps_the_work_before_and_after_its_row() {
         assert_eq!(["a", "c", "c.locked", "d", "e"].map(restored), contents.map(|it| it.map(root)));
         assert!(matches!(verdicts["b"], Verdict::Keep(_)));
     }
+}
+
+#[test]
+fn edits_do_not_divide_the_upload_before_them() {
+    let cluster = &mut cluster();
+    for (count, text) in [(20, "new"), (3, "edited")] {
+        cluster.pass(3000);
+        for number in 0..count {
+            write(cluster, &format!("docs/{number}"), text);
+        }
+    }
+    assert_eq!(rows(&Activity::new(&changes(cluster, "docs"))), ["bob 0 3 0 0", "bob 20 0 0 0"]);
 }
 
 #[test]

@@ -30,14 +30,14 @@ def test_undo(ann: Person) -> None:
     store(ann, "undo/cad", DRAWINGS)
     for person in (bob, eve):
         ann.shoal("grant", "undo", "--user", person.name, "--write")
-    store(eve, "undo/cad", dict.fromkeys(DRAWINGS.keys() - {"plan2.dwg"}, "ciphertext") | {"README": "pay"})
+    store(eve, "undo/cad", dict.fromkeys(DRAWINGS, "ciphertext") | {"README": "pay"})
     eve.shoal("rm", "shoal://undo/cad/plan2.dwg")
     store(bob, "undo/cad", {"plan0.dwg": "drawn again"})
     bob.shoal("mv", "shoal://undo/cad/plan1.dwg", "shoal://undo/cad/broken.dwg")
 
     rows = json.loads(ann.shoal("activity", "shoal://undo/cad", "--json").stdout)["rows"]
     seen = [[row[field] for field in ("user", "added", "changed", "renamed", "deleted")] for row in rows]
-    assert seen == [[bob.name, 0, 1, 1, 0], [eve.name, 1, 11, 0, 1], [ann.name, 12, 0, 0, 0]], rows
+    assert seen == [[bob.name, 0, 1, 1, 0], [eve.name, 1, 12, 0, 1], [ann.name, 12, 0, 0, 0]], rows
     undo = ["restore", "shoal://undo/cad", "--undo", rows[1]["id"], "--json"]
     planned, done = (json.loads(ann.shoal(*undo, *flags).stdout) for flags in (["--dry-run"], []))
     for field in ("restored", "deleted", "changed_since"):
@@ -160,7 +160,7 @@ def test_repair(ann: Person) -> None:
     del files["plain/wrong"]
     cluster.shoal("cluster", "config", "--grace", "1s")
     cluster.shoal("gc", "--resume")
-    garbage = cluster.shoal("upload", "-", "--pin", "--quiet", stdin="garbage").strip()
+    garbage = cluster.query("upload", "-", "--pin", stdin="garbage")[0]["cid"]
     cluster.shoal("pin", "rm", garbage)
 
     def is_collected() -> bool:

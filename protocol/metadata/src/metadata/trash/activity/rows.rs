@@ -4,7 +4,8 @@
 //! example, Ann edits 5 drawings, and seconds later ransomware on her computer rewrites all 30. Read
 //! backwards, the changes reach a drawing for the second time at her last edit, which ends one *pass*.
 //! Two passes stay in one row only if the earlier one rewrote at least half of the later one's files,
-//! as repeated saves do, or ransomware that encrypts each file twice.
+//! as repeated saves do, or ransomware that encrypts each file twice. A sweep that rewrites files can
+//! also delete a few of them afterwards, which starts no pass of its own.
 
 use core::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -101,17 +102,30 @@ impl<'a> Activity<'a> {
     /// Returns the pass at the start of these entries, of which the newest comes first.
     fn pass(&self, entries: &[Entry<'a>]) -> Pass<'a> {
         let empty = Cid::of(Codec::Raw, b"");
-        let mut pass = Pass::default();
+        let (mut pass, mut length_min) = (Pass::default(), 1);
         for &(key, change) in entries {
             let origin = self.origin(change);
             let is_write = self.destroys(change) || (change.before.is_none() && origin.is_none());
+            let is_cleaned_up = self.destroys(change)
+                && !pass.rewritten.contains(key)
+                && 2 * pass.rewritten.len() >= pass.destroyed.len()
+                && self.files[key].last().is_some_and(|it| it.after.is_none() && self.destroys(it));
             // Many programs create or truncate a file before they write it.
-            if is_write && change.after != Some(empty) && pass.destroyed.contains(key) {
+            if is_write
+                && change.after != Some(empty)
+                && pass.destroyed.contains(key)
+                && !is_cleaned_up
+            {
+                // The files that were added in between belong to either pass, so the longest pause decides.
+                let millis = |position: usize| entries[position].1.at.as_unix_millis();
+                let pause = |end: &usize| millis(end - 1).abs_diff(millis(*end));
+                pass.length = (length_min..=pass.length).max_by_key(pause).unwrap_or(pass.length);
                 break;
             }
             let origin = origin.filter(|_| pass.destroyed.contains(key));
             pass.destroyed.extend(origin);
             if self.destroys(change) {
+                length_min = pass.length + 1;
                 pass.destroyed.insert(key);
                 pass.rewritten.extend(change.after.map(|_| key));
             }

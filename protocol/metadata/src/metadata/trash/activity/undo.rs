@@ -121,7 +121,8 @@ impl<'a> Activity<'a> {
             let moved_to = end.filter(|(to, it)| to != key && it.after.is_some()).map(|it| it.0);
             let mut verdict = Verdict::Revert { change, moved_to, skips_versions };
             let newest = all[last..].iter().rfind(|it| it.before != it.after).unwrap_or(&all[last]);
-            if ![all[last].after, change.before].contains(&newest.after) {
+            let is_moved_on = !is_own(newest) && self.destination(newest).is_some();
+            if is_moved_on || ![all[last].after, change.before].contains(&newest.after) {
                 let later = self.trail(key, all[last].index + 1);
                 let edit = later.iter().rfind(|(_, it)| it.after != all[last].after);
                 match later.iter().rfind(|(_, it)| self.origin(it).is_some()) {
@@ -140,7 +141,8 @@ impl<'a> Activity<'a> {
             verdicts.insert(key.as_str(), verdict);
         }
         for (key, change) in renamed_later {
-            verdicts.insert(key, Verdict::Revert { change, moved_to: None, skips_versions: false });
+            let verdict = Verdict::Revert { change, moved_to: None, skips_versions: false };
+            verdicts.entry(key).or_insert(verdict);
         }
         for (key, verdict) in &mut verdicts {
             let content = self.files[*key].last().and_then(|it| it.after);
