@@ -11,6 +11,7 @@ use super::groups::database_of;
 use super::ledger::{Ledger, Record};
 use super::mass_change::{BurstStart, Gauge, has_damage};
 use super::{FileAction, FileState, Reason, Target, View, below};
+use crate::mass::MAJORITY_FILES_MIN;
 
 /// The files that Git writes when it switches, merges or resets a branch.
 const CHECKOUT_MARKS: [&str; 2] = [".git/HEAD", ".git/ORIG_HEAD"];
@@ -126,14 +127,14 @@ impl View {
                         suspects.extend(paths.into_iter().cloned());
                     }
                     None => {}
+                    // Someone has restored the files, but for a colleague's later edits.
+                    Some(_) if self.is_mostly_restored(ledger, &burst, reason, &pending) => {
+                        burst.retain(|_, file| !file.belongs_to(reason));
+                        hold = None;
+                    }
                     Some(hold) if !paths.is_empty() => {
                         self.bursts.insert(reason, hold.folder.clone());
                         paths.into_iter().for_each(|path| self.hold(path, reason));
-                    }
-                    // Someone has restored the files.
-                    Some(_) if pending.is_empty() && !self.is_preliminary => {
-                        burst.retain(|_, file| !file.belongs_to(reason));
-                        hold = None;
                     }
                     Some(_) => continue,
                 }
@@ -152,6 +153,31 @@ impl View {
         self.records.extend(noted.map(|(path, file)| Record::Burst(path, Some(file))));
         suspects.retain(|path| !self.held.contains_key(path));
         suspects
+    }
+
+    /// Returns whether a held burst has no pending change, or so few incoming ones among its restored
+    /// files that they are ordinary work. An answer would then undo that work.
+    fn is_mostly_restored(
+        &self,
+        ledger: &Ledger,
+        burst: &Burst,
+        reason: Reason,
+        pending: &[(String, String)],
+    ) -> bool {
+        if self.is_preliminary || pending.is_empty() {
+            return !self.is_preliminary;
+        }
+        let is_incoming =
+            reason == Reason::Rewrites(Target::Local) && ledger.holds.contains_key(&reason);
+        let origins = BTreeSet::from_iter(pending.iter().map(|(_, origin)| origin));
+        let files = || burst.iter().filter(|(_, it)| it.belongs_to(reason) && it.is_damaged());
+        let changed = files().filter(|(path, it)| {
+            let listed = self.files.get(*path).map(|file| file.remote.map(|object| object.cid));
+            let stored = listed.unwrap_or_else(|| ledger.base(path).map(|base| base.remote_cid));
+            origins.contains(path)
+                || (stored != Some(it.before.remote_cid) && !self.restored.contains(*path))
+        });
+        is_incoming && changed.count() <= (files().count() / 4).min(MAJORITY_FILES_MIN - 1)
     }
 
     /// Adds the changes to one side to the burst. Returns each path, with the name of its entry.

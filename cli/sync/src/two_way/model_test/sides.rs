@@ -276,7 +276,12 @@ impl RemoteSide for ModelSide {
 
     async fn had_content(&self, files: &BTreeMap<String, Cid>) -> Result<BTreeSet<String>, Fault> {
         let world = self.world.borrow();
-        let found = world.history.iter().filter(|(key, it)| files.get(key) == Some(&it.cid));
+        // The history includes each current version.
+        let found = files.iter().filter(|(path, cid)| {
+            let versions = world.history.iter().filter(|(key, it)| key == *path && it.cid == **cid);
+            versions.count()
+                > usize::from(world.objects.get(*path).is_some_and(|it| it.cid == **cid))
+        });
         Ok(found.map(|(key, _)| key.clone()).collect())
     }
 
