@@ -193,7 +193,7 @@ impl<'a> Lineage<'a> {
                 "the source {source} is not in the cluster and bucket that the destination {destination} was last synced from"
             ),
             Doubt::Recovered => format!(
-                "the cluster of the source {source} was recovered from a disaster, so the destination {destination} may be newer; to keep its changes, sync in the other direction first"
+                "the cluster of the source {source} was recovered from a disaster, so the destination {destination} may be newer; first return its content with `shoal fsck --repair-from`, which also lists its newer files"
             ),
             Doubt::IncompleteCopy => {
                 format!("the last sync in the other direction did not copy every file to {source}")

@@ -50,7 +50,7 @@ impl Totals {
         if self.lost > self.removed.len() as u64 {
             let detail = "data loss: if a former peer still has its disks, as after a recovery, rejoin \
                           it and check again. If you have kept a damaged disk, try `shoald export` \
-                          on it. If you have a copy of the files, run `shoal fsck --repair-from COPY`. Then remove \
+                          on it. If you have another copy of the files, run `shoal fsck --repair-from COPY`. Then remove \
                           the versions that are still lost with `shoal fsck --delete-lost`";
             return Err(Fault::new(Kind::Corrupt, detail));
         }

@@ -1,7 +1,6 @@
 //! `shoal fsck --repair-from`: supplies lost content from a copy, before the check.
 
 use cli_base::failure::Failure;
-use cli_base::target::SCHEME;
 use cli_base::{human, output};
 use cli_client::endpoint::Endpoints;
 use cli_client::profile::{self, ConnectionOptions};
@@ -14,7 +13,6 @@ use protocol_base::{Fault, Kind};
 use super::page_request;
 use crate::args::Fsck;
 use crate::args::sync::Location;
-use crate::common::suggest;
 use crate::paths::{Prefer, Resolver};
 
 /// What a repair has done.
@@ -81,7 +79,7 @@ async fn repair(
 
 impl Repaired {
     pub(super) fn print(&self, args: &Fsck) -> Result<(), Failure> {
-        output::line(&format!("Repaired {} versions and pins.", self.count))?;
+        output::line(&format!("Versions and pins repaired: {}.", self.count))?;
         if self.only_in_source.is_empty() {
             return Ok(());
         }
@@ -92,16 +90,8 @@ impl Repaired {
         self.only_in_source
             .iter()
             .try_for_each(|it| output::whole_line(&output::plain(&format!("  {it}"))))?;
-        let source = match &args.repair_from {
-            Some(Location::Local(path)) => path.display().to_string(),
-            Some(Location::Remote(path)) => format!("{SCHEME}{}", path.text()),
-            Some(Location::Cluster) | None => return Ok(()),
-        };
-        let mut words = vec!["sync", &source, "shoal://Recovered"];
-        words.extend(args.from_profile.iter().flat_map(|name| ["--from-profile", name]));
-        output::suggestion(
-            "They are newer than the metadata, or were deleted on purpose. To sort them in a private folder:",
-            &suggest::command(&words),
+        output::line(
+            "Each is newer than the metadata, was deleted on purpose, or is damaged. Upload those that you want into a private folder.",
         )
     }
 }
