@@ -10,7 +10,7 @@ from contextlib import ExitStack, contextmanager, suppress
 
 from harness.cluster import Cluster, Peer
 from harness.files import MIB, random_bytes
-from harness.processes import eventually
+from harness.processes import wait_until
 from harness.suite import Suite
 
 from machines.homes import Home
@@ -20,7 +20,7 @@ from machines.internet import Internet
 def test_pulled_cable(suite: Suite) -> None:
     """A machine that saves a file each second is unplugged for longer than an upload session lasts."""
     home = Home(Internet(suite, loss_percent=0), "ann", size=3)
-    desk, saved, is_done = home.peers[2], [], threading.Event()
+    desk, saved, is_done = home.peers[0], [], threading.Event()
 
     def save() -> None:
         while not is_done.wait(1):
@@ -30,7 +30,7 @@ def test_pulled_cable(suite: Suite) -> None:
 
     suite.stack.callback(is_done.set)
     threading.Thread(target=save, daemon=True).start()
-    eventually(lambda: saved[2])
+    wait_until("some uploads", lambda: len(saved) > 2)
     desk.host.unplug()
     time.sleep(70)
     desk.host.plug_in()

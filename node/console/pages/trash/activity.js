@@ -93,8 +93,12 @@ export async function activityDialog(bucket, prefix, canUndo) {
       html`<div class="activity stack">
         <p>Changes in <b>${userText(displayPath(bucket, prefix))}</b>, the newest first.</p>
         ${loaded(activity, "the activity", ({ rows, has_older }) => [
-          rows.length ? rowsTable(rows) : emptyState("list", "No activity", "No change is on record."),
-          has_older ? html`<p>To see older changes, open the activity of a subfolder.</p>` : nothing,
+          rows.length
+            ? rowsTable(rows)
+            : emptyState("list", "No activity", "No change is on record."),
+          has_older
+            ? html`<p>To see older changes, open the activity of a subfolder.</p>`
+            : nothing,
         ])}
       </div>`,
   );

@@ -192,8 +192,7 @@ fn a_rebuild_counts_the_dead_machine_once() {
     let mut rebuild = cluster("SSSs");
     rebuild.status.repair.blocks_missing_copies = 8;
     rebuild.status.repair.blocks_by_missing_copies = vec![8];
-    let safety = rebuild.check("repairing", 1, "");
-    assert!(!safety.summary.contains("could lose"), "{safety:?}");
+    rebuild.check("safe", 1, "can survive the loss of 1 more machine");
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use node_peer::Node;
 use node_services::meta::Freshness;
-use protocol_api::{CopyReport, Peer, SafetyFacts};
+use protocol_api::{CopyCount, CopyReport, Peer, SafetyFacts};
 use protocol_base::erasure::{Coding, StorageClass};
 use protocol_base::limits::LIST_ROWS_MAX;
 use protocol_base::{Cid, OwnerId, PeerId};
@@ -27,8 +27,8 @@ const ATTEMPTS_MAX: u32 = 30;
 
 struct Claim {
     margin: Margin,
-    /// No claim is higher, even if surplus copies exist.
-    target: Margin,
+    /// No claim is above its target, even if surplus copies exist.
+    counted: CopyCount,
     /// The roots that the claim covers.
     roots: BTreeSet<Cid>,
 }
@@ -48,10 +48,12 @@ pub async fn check(cluster: &Cluster, via: &Host) -> Result<Option<Margin>, Stri
 /// Like [`check`]. Also if the peer makes no claim, or every block would survive one more loss.
 pub async fn check_exact(cluster: &Cluster, via: &Host) -> Result<Margin, String> {
     for _ in 0..ATTEMPTS_MAX {
-        let Some(Claim { margin, target, roots }) = ask(cluster, via).await else { continue };
+        let Some(Claim { margin, counted, roots }) = ask(cluster, via).await else { continue };
         check_margin(cluster, via, margin, &roots)?;
         let higher = Margin { peers: margin.peers + 1, ..margin };
-        if margin.peers < target.peers && check_margin(cluster, via, higher, &roots).is_ok() {
+        // The simulated disks also list the copies on volumes that are unplugged.
+        let is_judged = !counted.has_unreadable && margin.peers < counted.target.peers;
+        if is_judged && check_margin(cluster, via, higher, &roots).is_ok() {
             return Err(format!("n{} claims only {margin:?}", via.number));
         }
         return Ok(margin);
@@ -88,21 +90,22 @@ fn check_margin(
     Ok(())
 }
 
-/// Returns the margin that a peer's verdict states, and the one that placement aims at.
+/// Returns the margin that a peer's verdict states, and the count behind it.
 async fn stated_margin(
     node: &Node<SimEnv>,
     reports: &BTreeMap<PeerId, CopyReport>,
-) -> Option<(Margin, Margin)> {
+) -> Option<(Margin, CopyCount)> {
     let counted = node.count_copies(reports).await?;
-    let (view, target) = (node.peers().view(), counted.target);
+    let view = node.peers().view();
     let topology = view.placement().topology();
     let peers = Vec::from_iter(topology.peers().iter().map(|placed| Peer {
         capacity: placed.capacity_bytes,
         state: if view.is_online(placed.id) { "alive" } else { "dead" }.to_owned(),
         ..Peer::default()
     }));
-    let facts = SafetyFacts { counted: Some(counted), ..SafetyFacts::new(topology.copies()) };
-    Some((facts.margin(&peers), target))
+    let facts =
+        SafetyFacts { counted: Some(counted.clone()), ..SafetyFacts::new(topology.copies()) };
+    Some((facts.margin(&peers), counted))
 }
 
 /// Returns a peer's claim, unless a peer stopped or found damage meanwhile.
@@ -118,10 +121,10 @@ async fn ask(cluster: &Cluster, via: &Host) -> Option<Claim> {
     let reports = collect();
     let stamps_before = stamps();
     let request = via.call(TIMEOUT, async move |node| Ok(stated_margin(&node, &reports).await));
-    let (margin, target) = request.await?.ok()??;
+    let (margin, counted) = request.await?.ok()??;
     let later = live_uploads(via).await?;
     let roots = earlier.intersection(&later).map(|(_, root)| *root).collect();
-    (stamps() == stamps_before).then_some(Claim { margin, target, roots })
+    (stamps() == stamps_before).then_some(Claim { margin, counted, roots })
 }
 
 async fn live_uploads(via: &Host) -> Option<BTreeSet<(OwnerId, Cid)>> {
