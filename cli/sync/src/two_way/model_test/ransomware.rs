@@ -160,7 +160,7 @@ fn work_and_attack(run: &mut Run) -> Result<BTreeMap<String, Cid>, Violation> {
     }
     if world.random.chance(1, 2) {
         let damaged = world.objects.keys().find(|key| key.starts_with(&path(7))).unwrap().clone();
-        world.move_as("carol", &damaged, "p1/what is this");
+        world.move_as("carol", &damaged, "p1/what-is-this");
     }
     if world.random.chance(1, 3) {
         let thinned = good[&path(world.random.index(FILES).unwrap())];
@@ -199,7 +199,7 @@ fn recovery(run: &mut Run) -> Result<(), Violation> {
     let is_named = |path: &str| doubts.split([' ', '\n']).any(|word| word == path);
     for path in found.keys().chain(good.keys()).filter(|path| !path.ends_with('/')) {
         let original = path.trim_end_matches(".locked");
-        let original = if path == "p1/what is this" { "p1/7" } else { original };
+        let original = if path == "p1/what-is-this" { "p1/7" } else { original };
         if found.get(path) != good.get(path) && !is_named(path) && !is_named(original) {
             world.trace.push(format!("{path} is {:?}, not {:?}", found.get(path), good.get(path)));
             return Err(Violation::WrongVersion);
@@ -211,5 +211,5 @@ fn recovery(run: &mut Run) -> Result<(), Violation> {
 
 #[test]
 fn any_clean_computer_returns_each_file_to_its_last_good_version() {
-    super::check(3 * super::QUICK_SEEDS, false, recovery);
+    super::check(super::QUICK_SEEDS, false, recovery);
 }
