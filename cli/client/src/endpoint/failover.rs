@@ -114,8 +114,11 @@ impl Endpoints {
 
     /// Checks that an endpoint responds before its first use, if there are others to fall back on.
     async fn probe(&self, peer: &Endpoint) -> Result<(), EndpointError> {
+        if peer.is_probed.load(Ordering::Relaxed) {
+            return Ok(());
+        }
         peer.resolve().await?;
-        if self.peers.len() > 1 && !peer.is_probed.load(Ordering::Relaxed) {
+        if self.peers.len() > 1 {
             let request = self.http.get(peer.url_of("readyz"));
             match send_request(peer, "connect", request, peer.probe_timeout()).await {
                 // Any response shows that it is reachable, even "not ready".
