@@ -168,6 +168,12 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             // The undo of a mass deletion replaces nothing, and leaves other renames alone.
             let is_renamed = matches!(remedy, Remedy::Restore { moved_to: Some(_), .. });
             if reason.is_deletion() && own.is_none() && (current.is_some() || is_renamed) {
+                // No later question covers `a.locked` once someone has saved `a` again.
+                if matches!(remedy, Remedy::Delete)
+                    && shorter_names(&path).any(|it| listing.contains_key(it))
+                {
+                    created.push(path);
+                }
                 continue;
             }
             match (remedy, own) {
