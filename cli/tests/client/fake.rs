@@ -386,7 +386,7 @@ pub(crate) fn settings(recoveries: u64) -> String {
 }
 
 pub(crate) const CLUSTER: &str = r#"{"id":"00ff","name":"a","epoch":7,"leader":null,"peers":[{"peer_id":"12D3KooX","name":"a0","zone":"z\u001b[2J",
-"capacity":1073741824,"used":1048576,"state":"alive","raft":"voter","drained":false,"addrs":["/ip4/127.0.0.1/tcp/1"]}]}"#;
+"capacity":1073741824,"used":1048576,"state":"alive","raft":"voter","drained":false,"resting":false,"addrs":["/ip4/127.0.0.1/tcp/1"]}]}"#;
 
 pub(crate) fn problem(status: u16, kind: &str, detail: &str) -> Vec<u8> {
     format!(r#"{{"type":"about:blank","title":"t","status":{status},"kind":"{kind}","detail":"{detail}"}}"#)

@@ -226,7 +226,7 @@ fn a_follow_adopts_files_keeps_dates_and_both_homes_learn_that_publishing_has_en
     assert!(said.contains("docs/trip/ is no longer published"), "{said}");
     assert!(said.contains("`shoal publish --folder docs/journey/`"), "{said}");
     ben.wait_for("doctor --json", "The origin publishes nothing in this folder");
-    ann.wait_for("doctor --json", "ben's copy of docs/trip/ is not up to date");
+    ann.wait_for("doctor --json", "ben follows docs/trip/, which is not published");
 }
 
 #[test]
@@ -239,7 +239,7 @@ fn a_file_that_stays_public_does_not_hide_the_end_of_a_publication() {
     assert!(ann.run("unpublish --folder docs/trip").contains("friends keep the copies"));
     ann.run("publish docs/trip/flyer.txt");
     ben.wait_for("doctor --json", "The origin no longer publishes this folder");
-    ann.wait_for("doctor --json", "ben's copy of docs/trip/ is not up to date");
+    ann.wait_for("doctor --json", "ben follows docs/trip/, which is not published");
 
     ben.run("follow rm copies/ann");
     ben.run(add);

@@ -22,7 +22,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 /// A claim covers an upload from its acknowledgement, which follows its commit within this time.
 const ACKNOWLEDGEMENT_DELAY: Duration = Duration::from_secs(3);
 
-/// How often a peer is asked before it must have finished counting.
+/// How often a peer is asked before it must have finished a count of the stable cluster.
 const ATTEMPTS_MAX: u32 = 30;
 
 struct Claim {
@@ -47,18 +47,20 @@ pub async fn check(cluster: &Cluster, via: &Host) -> Result<Option<Margin>, Stri
 /// # Errors
 /// Like [`check`]. Also if the peer makes no claim, or every block would survive one more loss.
 pub async fn check_exact(cluster: &Cluster, via: &Host) -> Result<Margin, String> {
+    let mut problem = "never finished counting".to_owned();
     for _ in 0..ATTEMPTS_MAX {
         let Some(Claim { margin, counted, roots }) = ask(cluster, via).await else { continue };
         check_margin(cluster, via, margin, &roots)?;
         let higher = Margin { peers: margin.peers + 1, ..margin };
         // The simulated disks also list the copies on volumes that are unplugged.
         let is_judged = !counted.has_unreadable && margin.peers < counted.target.peers;
-        if is_judged && check_margin(cluster, via, higher, &roots).is_ok() {
-            return Err(format!("n{} claims only {margin:?}", via.number));
+        if !is_judged || check_margin(cluster, via, higher, &roots).is_err() {
+            return Ok(margin);
         }
-        return Ok(margin);
+        // This count may have begun before the last upload or repair had ended.
+        problem = format!("claims only {margin:?}");
     }
-    Err(format!("n{} never finished counting", via.number))
+    Err(format!("n{} {problem}", via.number))
 }
 
 fn check_margin(
