@@ -161,7 +161,7 @@ def test_repair(ann: Person) -> None:
     cluster.shoal("cluster", "config", "--grace", "1s")
     cluster.shoal("gc", "--resume")
     garbage = cluster.query("upload", "-", "--pin", stdin="garbage")[0]["cid"]
-    cluster.shoal("pin", "rm", garbage)
+    cluster.shoal("rm", garbage)
 
     def is_collected() -> bool:
         cluster.shoal("gc")
