@@ -333,8 +333,10 @@ def test_second_cluster(scope: Scope) -> None:
     firm.offsite.put("photos/theirs", b"theirs")
     logins, nightly, drill, way_back = manual.code_blocks(PAGE, "A second cluster", "sh")
     addresses = [(rf"https://{site.name}\.example\.net:4780", site.peer.url) for site in (firm.home, firm.offsite)]
-    in_step = f"dry run: 0 transferred (0 B), {len(firm.files)} unchanged, 0 skipped, 0 failed, 0 deleted\n"
-    assert run_script(logins + nightly + drill, *addresses).endswith(in_step)
+    count = len(firm.home.objects("photos"))
+    in_step = f"dry run: 0 transferred (0 B), {count} unchanged, 0 skipped, 0 failed, 0 deleted\n"
+    output = run_script(logins + nightly + drill, *addresses)
+    assert output.endswith(in_step), output
     assert_equal(firm.home, firm.spare, "photos")
     firm.lose_home(lambda: run_script(nightly))
     firm.assert_repaired(run_script(way_back))
@@ -380,7 +382,7 @@ def restic(scope: Scope, has_bucket: bool) -> None:
     assert not any(b"a private note" in path.read_bytes() for path in friend.rglob("*") if path.is_file())
 
     connect = connect.removesuffix("restic init\n")
-    shutil.rmtree(".cache/shoal/mounts")
+    shutil.rmtree(Path.home() / ".cache/shoal/mounts")
     with firm.home.relay.traffic_below(32 << 10):
         assert f"{len(firm.files)} unmodified" in run_script(connect + nightly, *settings, yesterday)
     firm.lose_home(lambda: run_script(connect + nightly, *settings))
@@ -403,4 +405,6 @@ def main(suite: Suite) -> None:
     run("shoal", "login", b.relay.url, "--profile", "b-relay", stdin=b.token)
     for name, test in suite.tests.items():
         with suite.case(name) as scope:
+            # The recipes use the same file names.
+            os.chdir(scope.directory if test in RECIPES else suite.directory)
             test(*([scope] if test in RECIPES else [a, b]))
