@@ -169,7 +169,9 @@ def test_wrong_sides(ann: Person) -> None:
 
     ann.write("Wrong/only-copy", "precious")
     (ann.directory / "Wrong/link").symlink_to("only-copy")
-    assert ".shoal/trash" in ann.shoal("sync", f"shoal://{ann.home}/Documents", "Wrong", "--delete").stderr
+    mistake = ["sync", f"shoal://{ann.home}/Documents", "Wrong", "--delete"]
+    assert "no file in common" in ann.shoal(*mistake, status=4).stderr
+    assert ".shoal/trash" in ann.shoal(*mistake, "--trust-source").stderr
     assert [it.read_text() for it in ann.directory.glob("Wrong/.shoal/trash/*/only-copy")] == ["precious"]
     assert (ann.directory / "Wrong/link").is_symlink()
 

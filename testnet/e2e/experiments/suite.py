@@ -66,7 +66,7 @@ def test_interrupt(scope: Scope, binaries: Path) -> None:
 
 
 def test_local(scope: Scope, binaries: Path) -> None:
-    for peers, clusters, last_output in (3, 2, r"MiB +a +\S+/numbers.txt"), (1, 1, " a1 +alive "):
+    for peers, clusters, last_output in (3, 2, r"MiB +\w+ +\S+/numbers.txt"), (1, 1, " a1 +alive "):
         options = ["--bin", str(binaries), "--peers", str(peers), "--clusters", str(clusters)]
         output = run(REPOSITORY / "testnet/local", *options, TMPDIR=str(scope.directory)).stdout
         *lines, stop = re.findall("^    (.*)", output, re.MULTILINE)
