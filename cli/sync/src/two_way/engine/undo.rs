@@ -193,7 +193,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                 }
                 (Remedy::Delete, Some(_)) => _ = steps.insert(path, Step::default()),
                 (Remedy::Delete, None) => created.extend(current.map(|_| path)),
-                // Whoever has deleted or renamed it, the user wants it back.
+                // The user wants it back, even if another user deleted or renamed it.
                 (Remedy::Keep | Remedy::Doubt(_), Some(own)) if reason.is_deletion() => {
                     steps.insert(path, Step { caveat: None, ..own });
                 }

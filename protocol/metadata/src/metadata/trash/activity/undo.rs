@@ -1,7 +1,7 @@
 //! Plans how to undo a row of activity, or the burst that has damaged some files.
 //!
 //! Each file returns to its state before the first of those changes that reached it. Later work
-//! stays: if ransomware rewrites `a` and `b`, and Carol then saves `a` anew and renames `b` to `c`,
+//! stays: if ransomware rewrites `a` and `b`, and Carol then saves `a` again and renames `b` to `c`,
 //! the undo keeps `a`, restores `b` and deletes `c`.
 
 use std::collections::{BTreeMap, BTreeSet};
