@@ -5,6 +5,8 @@ use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 
+use cli_base::failure::io_fault;
+use cli_base::output::Progress;
 use cli_base::target::{BucketPrefix, Name, split_cluster};
 use cli_client::endpoint::Endpoints;
 use cli_client::listing::{Pages, list_request};
@@ -13,9 +15,12 @@ use cli_client::origin::{Inside, Origin};
 use cli_client::request::ApiRequest;
 use cli_client::shared::SharedPath;
 use protocol_api::{FileAttributes, Listing, Object, SharedItem, Versions};
+use protocol_base::dag::ByteRange;
 use protocol_base::{Cid, Fault, Kind};
 use protocol_metadata::metadata::DIRECTORY_TYPE;
+use tempfile::NamedTempFile;
 
+use super::download::fetch::{Fetch, FetchError};
 use super::filter::Filter;
 use super::report::Report;
 use super::scan::{LISTING_ENTRIES_MAX, too_large};
@@ -73,6 +78,20 @@ impl RemoteFile {
 
     pub fn origin<'a>(&'a self, name: &'a Name) -> Origin<'a> {
         self.inside.as_deref().map_or(Origin::Object(name, Some(&self.version)), Origin::Inside)
+    }
+
+    /// Downloads the file into a temporary one, which is deleted when it is dropped.
+    pub async fn buffer(&self, endpoints: &Endpoints, name: &Name) -> Result<NamedTempFile, Fault> {
+        let failed = |error| io_fault("cannot buffer a file in", &std::env::temp_dir(), &error);
+        let (origin, cid, progress) = (self.origin(name), self.cid, &Progress::hidden());
+        let (root, range) = (endpoints.block(origin, cid).await?, ByteRange::default());
+        let fetch = Fetch { endpoints, origin, cid, root, ancestors: &[], range, progress };
+        let buffer = NamedTempFile::new().map_err(failed)?;
+        match Box::pin(fetch.run(buffer.reopen().map_err(failed)?, 0)).await {
+            Ok(_) => Ok(buffer),
+            Err(FetchError::Write(error)) => Err(failed(error)),
+            Err(FetchError::Fetch(fault)) => Err(fault),
+        }
     }
 }
 

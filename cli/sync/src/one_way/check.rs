@@ -4,19 +4,15 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use cli_base::failure::io_fault;
-use cli_base::output::Progress;
 use cli_base::target::{Name, parents};
 use cli_client::endpoint::Endpoints;
 use cli_client::metadata::customer_key_fault;
-use cli_transfer::download::fetch::{Fetch, FetchError};
 use cli_transfer::filter::Filter;
 use cli_transfer::remote::RemoteFile;
 use cli_transfer::report::Report;
 use cli_transfer::scan::{Role, Scan};
 use cli_transfer::upload::source::Source;
 use cli_transfer::{JOBS_DEFAULT, blocking, symlink};
-use protocol_base::dag::ByteRange;
 use protocol_base::{Cid, Codec, Fault};
 use serde::Serialize;
 
@@ -163,25 +159,8 @@ async fn is_equal(a: &Entry<'_>, b: &Entry<'_>) -> Result<bool, Fault> {
                 return Ok(a.cid == b.cid);
             }
             // Equal content has different CIDs if it was split differently.
-            let failed =
-                |error| io_fault("cannot compare through a file in", &std::env::temp_dir(), &error);
-            let copy = tempfile::NamedTempFile::new().map_err(failed)?;
-            let (origin, cid, progress) = (a.origin(name), a.cid, &Progress::hidden());
-            let root = endpoints.block(origin, cid).await?;
-            let fetch = Fetch {
-                endpoints,
-                origin,
-                cid,
-                root,
-                ancestors: &[],
-                range: ByteRange::default(),
-                progress,
-            };
-            match fetch.run(copy.reopen().map_err(failed)?, 0).await {
-                Ok(_) => is_identical(other_endpoints, copy.path(), other_name, b).await,
-                Err(FetchError::Write(error)) => Err(failed(error)),
-                Err(FetchError::Fetch(fault)) => Err(fault),
-            }
+            let copy = a.buffer(endpoints, name).await?;
+            is_identical(other_endpoints, copy.path(), other_name, b).await
         }
         _ => Ok(false),
     }

@@ -3,13 +3,10 @@
 //! No version records its chunker, so a file is hashed with each in turn. Only an equal root CID counts.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::path::{Path, PathBuf};
 
 use cli_base::failure::io_fault;
-use cli_base::output::Progress;
 use cli_transfer::JOBS_DEFAULT;
-use cli_transfer::download::fetch::{Fetch, FetchError};
 use cli_transfer::filter::Filter;
 use cli_transfer::remote::RemoteFile;
 use cli_transfer::report::Report;
@@ -17,7 +14,7 @@ use cli_transfer::scan::{EntryKind, Role, Scan};
 use cli_transfer::trash::Trash;
 use cli_transfer::upload::source::Source;
 use futures::stream::{self, StreamExt};
-use protocol_base::dag::{ByteRange, Chunker};
+use protocol_base::dag::Chunker;
 use protocol_base::limits::CHUNK_BYTES;
 use protocol_base::{Cid, Codec, Fault, Kind};
 
@@ -194,25 +191,8 @@ impl<'a> CopiedFiles<'a> {
             (RepairSource::Remote(_), None) => unreachable!("a remote folder has remote files"),
         };
         let name = folder.listed_name(path);
-        let failed =
-            |error: io::Error| io_fault("cannot buffer a file in", &std::env::temp_dir(), &error);
-        let (origin, cid, progress) = (file.origin(&name), file.cid, &Progress::hidden());
-        let root = endpoints.block(origin, cid).await?;
-        let fetch = Fetch {
-            endpoints,
-            origin,
-            cid,
-            root,
-            ancestors: &[],
-            range: ByteRange::default(),
-            progress,
-        };
-        let buffer = tempfile::tempfile().map_err(failed)?;
-        match Box::pin(fetch.run(buffer.try_clone().map_err(failed)?, 0)).await {
-            Ok(_) => {}
-            Err(FetchError::Write(error)) => return Err(failed(error)),
-            Err(FetchError::Fetch(fault)) => return Err(fault),
-        }
+        let buffer = file.buffer(endpoints, &name).await?.into_file();
+        let failed = |error| io_fault("cannot read a file in", &std::env::temp_dir(), &error);
         let metadata = buffer.metadata().map_err(failed)?;
         Ok(Source::of_open_file(&PathBuf::from(name.to_string()), buffer, metadata))
     }
