@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use protocol_base::fault_injection::{Bug, Bugs};
 use protocol_base::topology::ReplicaCount;
 use protocol_blocks::transfer::Margin;
 use serde::{Deserialize, Serialize};
@@ -180,7 +181,11 @@ impl SafetyFacts {
         let counted = self.counted.as_ref().filter(|_| self.sole_holders.is_empty());
         // Without files, the count has the margin of a complete cluster.
         let holders = peers.iter().filter(|it| it.is_online() && (it.capacity > 0 || it.used > 0));
-        let spare = (holders.count() as u64).saturating_sub(1);
+        let mut spare = (holders.count() as u64).saturating_sub(1);
+        if Bugs::injected().has(Bug::SubtractOfflineAgain) {
+            let (classes, repair) = (ClassStatus::default(), RepairStatus::default());
+            spare = classes.losses_tolerated(&self.attendance, peers, self.copies, &repair);
+        }
         counted.map_or_else(Margin::default, |it| it.margin.and(Margin::new(spare, spare)))
     }
 }

@@ -108,6 +108,10 @@ pub enum Bug {
     IgnoreDisabled,
     /// The editors of a share see versions from before it.
     ShareAllHistory,
+    /// A peer keeps using an upload session that expired while it was cut off.
+    KeepEndedSession,
+    /// The status subtracts offline peers from the replica count, although repair has replaced them.
+    SubtractOfflineAgain,
 }
 
 /// A set of bugs, empty by default.

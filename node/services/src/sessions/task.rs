@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use node_runtime::env::Env;
+use protocol_base::fault_injection::{Bug, Bugs};
 use protocol_base::limits::MEMBER_SESSIONS_MAX;
 use protocol_base::{Fault, Instant, Kind, OwnerId, WallTime};
 use protocol_metadata::metadata::{Actor, Op, Outcome, Source, UploadState, query, upload_in};
@@ -73,11 +74,13 @@ pub(super) struct Task<E: Env> {
     /// uploads do not wait for them.
     pending: FuturesUnordered<Pin<Box<dyn Future<Output = FinishedProposal> + Send>>>,
     finished: mpsc::Sender<OwnerId>,
+    bugs: Bugs,
 }
 
 impl<E: Env> Task<E> {
     pub(super) fn new(env: E, meta: Meta<E>, finished: mpsc::Sender<OwnerId>) -> Self {
-        Self { env, meta, open: Vec::new(), pending: FuturesUnordered::new(), finished }
+        let (pending, bugs) = (FuturesUnordered::new(), Bugs::injected());
+        Self { env, meta, open: Vec::new(), pending, finished, bugs }
     }
 
     pub(super) async fn run(
@@ -87,7 +90,9 @@ impl<E: Env> Task<E> {
         let mut next_check = self.env.now();
         loop {
             if self.env.now() >= next_check {
-                self.forget_ended().await;
+                if !self.bugs.has(Bug::KeepEndedSession) {
+                    self.forget_ended().await;
+                }
                 next_check = self.env.now().after(CHECK_INTERVAL);
             }
             let tick = self.env.sleep_until(next_check);
@@ -110,7 +115,8 @@ impl<E: Env> Task<E> {
         let now = self.env.now();
         let fresh = self.open.last().is_some_and(|last| {
             now.since(last.opened) < AGE_MAX
-                && self.since_renewal(last) < UNRENEWED_MAX
+                && (self.since_renewal(last) < UNRENEWED_MAX
+                    || self.bugs.has(Bug::KeepEndedSession))
                 && !last.is_closing
         });
         if !fresh {

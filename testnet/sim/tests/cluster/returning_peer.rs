@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use protocol_base::fault_injection::{Bug, inject};
 use protocol_base::topology::{ReplicaCount, Zone};
 use testnet_sim::CrashKind;
 use testnet_sim::scenario::cluster::Cluster;
@@ -51,14 +52,18 @@ fn stand_in_coordinator_drops_its_plans_when_the_peer_returns() {
 
 #[test]
 fn a_peer_that_was_cut_off_under_load_accepts_the_next_write() {
-    on_cluster(1, 3, patient, async |cluster| {
-        let hosts = cluster.hosts();
-        assert!(operator::create_bucket(&hosts[0], object_name("any").bucket).await);
-        wait_for_voters(cluster).await;
-        for host in &hosts[..2] {
-            returns::check(cluster, host).await.unwrap();
-        }
-    });
+    for bug in [None, Some(Bug::KeepEndedSession)] {
+        let _bugs = inject(bug);
+        on_cluster(1, 3, patient, async |cluster| {
+            let hosts = cluster.hosts();
+            assert!(operator::create_bucket(&hosts[0], object_name("any").bucket).await);
+            wait_for_voters(cluster).await;
+            for host in &hosts[..2] {
+                let outcome = returns::check(cluster, host).await;
+                assert_eq!(outcome.is_err(), bug.is_some(), "{outcome:?} with {bug:?}");
+            }
+        });
+    }
 }
 
 #[test]

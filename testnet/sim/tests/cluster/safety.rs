@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::stream;
 use node_peer::UploadOptions;
+use protocol_base::fault_injection::{Bug, inject};
 use protocol_base::topology::{ReplicaCount, Zone};
 use protocol_blocks::repair::ScrubSettings;
 use testnet_sim::CrashKind;
@@ -88,6 +89,9 @@ fn a_rebuild_neither_hides_nor_invents_a_copy() {
         assert_eq!(spare_peers(cluster).await, 1);
         clock.sleep(Duration::from_secs(120)).await;
         assert_eq!(spare_peers(cluster).await, 2, "although the dead peer is still a member");
+        let _bugs = inject([Bug::SubtractOfflineAgain]);
+        let understated = claims::check_exact(cluster, &hosts[0]).await.unwrap_err();
+        assert!(understated.contains("claims only"), "{understated}");
     });
 }
 
