@@ -87,4 +87,8 @@ pub struct RepairReport {
     /// A lower bound on the objects and pins that have lost blocks.
     #[serde(default)]
     pub lost_objects: u64,
+    /// The files that lack a copy, whether or not repair has begun to copy them. It is 0 for one
+    /// peer's report, and while the copies are being counted.
+    #[serde(default)]
+    pub incomplete_files: u64,
 }

@@ -24,24 +24,25 @@ pub(crate) async fn run(
             if json {
                 return output::json(&report);
             }
-            let RepairReport { status, lost_objects } = report;
+            let RepairReport { status, lost_objects, incomplete_files } = report;
             let loss =
                 (lost_objects > 0).then(|| format!("at least {lost_objects} (run `shoal fsck`)"));
             if output::is_terminal() {
-                let loss =
-                    loss.map(|loss| ("Objects with lost blocks", loss)).into_iter().collect();
+                let lacking = (incomplete_files > 0)
+                    .then(|| ("Files that lack a copy", incomplete_files.to_string()));
+                let loss = loss.map(|loss| ("Objects with lost blocks", loss));
+                let files = loss.into_iter().chain(lacking).collect();
                 return output::fields(
-                    &[loss, repair_fields(&status), scrub_fields(&status.scrub)].concat(),
+                    &[files, repair_fields(&status), scrub_fields(&status.scrub)].concat(),
                 );
             }
+            let summary = summary(&status, incomplete_files);
             output::line(&match loss {
                 Some(loss) if status.blocks_missing_copies == 0 && status.copies_given_up == 0 => {
                     format!("data loss: objects with lost blocks {loss}")
                 }
-                Some(loss) => {
-                    format!("{}  data loss: objects with lost blocks {loss}", summary(&status))
-                }
-                None => summary(&status),
+                Some(loss) => format!("{summary}  data loss: objects with lost blocks {loss}"),
+                None => summary,
             })?;
             output::line(&scrub_summary(&status.scrub))
         }
@@ -188,8 +189,7 @@ fn scrub_summary(progress: &ScrubProgress) -> String {
 }
 
 /// Returns the piped format, which scripts rely on. It therefore calls fragments replicas too.
-fn summary(status: &RepairStatus) -> String {
-    const NONE: &str = "no under-replicated blocks";
+fn summary(status: &RepairStatus, incomplete_files: u64) -> String {
     let mut more = if status.is_more { "  the count may be incomplete" } else { "" }.to_owned();
     match status.peers_away {
         0 => {}
@@ -200,8 +200,11 @@ fn summary(status: &RepairStatus) -> String {
         more += &format!("  failed repairs {}: see `shoal queue`", status.copies_given_up);
     }
     if status.blocks_missing_copies == 0 {
-        let headline = if status.copies_given_up > 0 { "no repairs are pending" } else { NONE };
-        return format!("{headline}{more}");
+        return match (incomplete_files, status.copies_given_up) {
+            (0, 0) => format!("no under-replicated blocks{more}"),
+            (0, _) => format!("no repairs are pending{more}"),
+            (files, _) => format!("no repairs are pending  files that lack a copy {files}{more}"),
+        };
     }
     let left = match status.left_ms {
         Some(millis) => seconds(millis),
@@ -240,16 +243,21 @@ mod tests {
     #[test]
     fn the_repair_line_shows_missing_replicas_and_incomplete_counts() {
         let done = RepairStatus { left_ms: Some(0), ..RepairStatus::default() };
-        assert_eq!(summary(&done), "no under-replicated blocks");
+        assert_eq!(summary(&done, 0), "no under-replicated blocks");
         let incomplete = RepairStatus { is_more: true, ..done.clone() };
-        assert_eq!(summary(&incomplete), "no under-replicated blocks  the count may be incomplete");
+        assert_eq!(
+            summary(&incomplete, 0),
+            "no under-replicated blocks  the count may be incomplete"
+        );
         let one_offline = RepairStatus { peers_away: 1, ..done.clone() };
         let expected =
             "no under-replicated blocks  1 peer is offline: its replicas are not counted";
-        assert!(summary(&one_offline).ends_with(expected), "{}", summary(&one_offline));
+        assert!(summary(&one_offline, 0).ends_with(expected), "{}", summary(&one_offline, 0));
+        let expected = "no repairs are pending  files that lack a copy 3  1 peer is offline";
+        assert!(summary(&one_offline, 3).starts_with(expected));
         let lost = RepairStatus { copies_given_up: 5, is_more: false, ..incomplete.clone() };
         let expected = "no repairs are pending  failed repairs 5: see `shoal queue`";
-        assert_eq!(summary(&lost), expected);
+        assert_eq!(summary(&lost, 0), expected);
         let under_replicated = RepairStatus {
             blocks_missing_copies: 5,
             bytes_missing: 2048,
@@ -258,7 +266,7 @@ mod tests {
             blocks_by_missing_copies: vec![4, 0, 1],
             ..RepairStatus::default()
         };
-        let shown = summary(&under_replicated);
+        let shown = summary(&under_replicated, 0);
         assert!(
             shown.contains("5 (4 missing 1 replica, 1 missing 3 replicas)")
                 && shown.contains("left 2 s"),

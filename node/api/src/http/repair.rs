@@ -29,14 +29,19 @@ pub(super) async fn show(
     Query(query): Query<Vec<(String, String)>>,
 ) -> Result<Json<api::RepairReport>, Failure> {
     let own = Params::new(query).flag("own")?.unwrap_or(false);
-    let (status, lost_objects) = if own {
-        (api.node.repair_status().await?, api.node.lost_objects())
-    } else {
-        let (status, cluster) =
-            tokio::join!(api.node.repair_status_of_all(), services.monitor.status());
-        (status?, cluster?.health.lost_objects)
-    };
-    Ok(Json(api::RepairReport { status, lost_objects }))
+    if own {
+        let (status, lost_objects) = (api.node.repair_status().await?, api.node.lost_objects());
+        return Ok(Json(api::RepairReport { status, lost_objects, incomplete_files: 0 }));
+    }
+    let (status, cluster) =
+        tokio::join!(api.node.repair_status_of_all(), services.monitor.status());
+    let cluster = cluster?;
+    let counted = cluster.safety.as_ref().and_then(|it| it.counted.as_ref());
+    Ok(Json(api::RepairReport {
+        status: status?,
+        lost_objects: cluster.health.lost_objects,
+        incomplete_files: counted.map_or(0, |it| it.incomplete_files),
+    }))
 }
 
 /// Starts verifying all blocks on this peer at the maximum scrub rate.
