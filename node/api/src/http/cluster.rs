@@ -177,8 +177,8 @@ async fn check_copies_without(
         match status.safety.as_ref().and_then(|it| it.counted.as_ref()).filter(|_| is_off) {
             Some(counted) if counted.has_unreadable => {
                 let detail = format!(
-                    "removing {name} could lose files, which `shoal fsck` lists; turn on the machines \
-                     that are off, or give the files up with `shoal cluster remove {peer} --force`"
+                    "this could lose files, which `shoal fsck` lists; turn on the machines that are \
+                     off, or give the files up with `shoal cluster remove {peer} --force`"
                 );
                 return Err(Fault::new(Kind::Conflict, detail));
             }

@@ -38,8 +38,8 @@ pub async fn removal<E: Env>(
     let is_online = live(context, std::slice::from_ref(member)).contains(&member.raft_id);
     if is_online && !force && member.state != MemberState::Drained {
         let detail = format!(
-            "{} is online and may hold the only copy of some files; move them off first with \
-             `shoal cluster drain {peer}`, or accept their loss with \
+            "{} is online and still holds files; move them off first with \
+             `shoal cluster drain {peer}`, or skip the check for only copies with \
              `shoal cluster remove {peer} --force`",
             member.name,
             peer = member.peer

@@ -117,8 +117,17 @@ pub(super) fn reachability(check: &mut Check, status: &Status, facts: &Facts) {
     }
     for peer in missing() {
         let argument = peer_argument(status, peer);
+        let removal = if safety.is_some_and(|it| it.has_unreadable() || it.is_sole_holder(peer)) {
+            format!(
+                "`shoal fsck` lists the files that need it, and `shoal cluster remove {argument} --force` gives them up"
+            )
+        } else {
+            format!(
+                "run `shoal cluster replace {argument}`, or `shoal cluster remove {argument}`, which needs quorum"
+            )
+        };
         let remedy = format!(
-            "{first_step}Start shoald there, and read its log if it exits. Check the network and the clocks: a peer whose clock is unset cannot connect. If it is permanently lost, run `shoal cluster replace {argument}`, or `shoal cluster remove {argument}`, which needs quorum."
+            "{first_step}Start shoald there, and read its log if it exits. Check the network and the clocks: a peer whose clock is unset cannot connect. If it is permanently lost, {removal}."
         );
         let finding = check.report(Failure, format!("no response from {}", name(peer)), &remedy);
         finding.on(peer).advise(Rank::Urgent, &advice).alert_as(Concern::Machine);
@@ -230,7 +239,11 @@ pub(super) fn replication(check: &mut Check, status: &Status, facts: &Facts) {
         let message = "the count of under-replicated blocks is incomplete";
         check.report(Unknown, message, remedy).follows_from(Cause::OfflineMachine);
     }
-    check.or_pass("no under-replicated blocks");
+    let counted = facts.safety.as_ref().and_then(|it| it.counted.as_ref());
+    match counted.map_or(0, |it| it.incomplete_files) {
+        0 => check.or_pass("no under-replicated blocks"),
+        files => check.or_pass(format!("files that wait for another copy: {files}")),
+    }
 }
 
 pub(super) fn zones(check: &mut Check, status: &Status, _: &Facts) {

@@ -3,7 +3,7 @@
 use protocol_base::placement::Width;
 use protocol_base::topology::ReplicaCount;
 
-use super::Severity::{Ok, Warning};
+use super::Severity::{Failure, Ok, Warning};
 use super::checks::{names, storage_peers};
 use super::text::{name, peer_argument};
 use super::{Cause, Check, Facts, Rank};
@@ -44,12 +44,13 @@ pub(super) fn check(check: &mut Check, status: &Status, facts: &Facts) {
     {
         let message =
             format!("without the part-time machines ({part_time}), {}", stoppages.join("; "));
-        let finding = check.report(Warning, message, remedy);
-        finding.rank = Rank::Layout;
         if let Some(resting) = missed {
-            finding
+            check
+                .report(Failure, message, &format!("Turn on {resting}. {remedy}"))
                 .advise(Rank::Urgent, format!("turn on {resting}"))
                 .causes(Cause::RestingMachines);
+        } else {
+            check.report(Warning, message, remedy).rank = Rank::Layout;
         }
     }
     for peer in peers().filter(|peer| !attendance.of(peer).part_time) {

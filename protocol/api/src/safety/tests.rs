@@ -119,6 +119,21 @@ fn a_night_is_no_fault_until_a_machine_is_overdue() {
     let mut stopped = cluster("Sdd");
     stopped.check("unavailable", 0, "uploads have stopped");
     assert_eq!(alerts(&stopped.status), 0, "the owner was warned of this layout");
+    let finding = &stopped.status.findings.as_ref().unwrap()[0];
+    assert_eq!(finding.severity, doctor::Severity::Failure, "so that `doctor` fails");
+    assert!(finding.remedy.as_ref().unwrap().starts_with("Turn on a1 and a2."), "{finding:?}");
+}
+
+#[test]
+fn advice_for_a_machine_with_only_copies_runs_as_printed() {
+    for has_unreadable in [false, true] {
+        let mut three = cluster("SSs");
+        three.counted().has_unreadable = has_unreadable;
+        three.check(if has_unreadable { "unavailable" } else { "safe" }, 1, "a2");
+        let remedy = three.status.findings.unwrap()[0].remedy.clone().unwrap();
+        assert_eq!(remedy.contains("--force"), has_unreadable, "{remedy}");
+        assert_eq!(remedy.contains("cluster replace"), !has_unreadable, "{remedy}");
+    }
 }
 
 #[test]

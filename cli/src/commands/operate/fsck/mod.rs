@@ -55,8 +55,8 @@ impl Totals {
             return Err(Fault::new(Kind::Corrupt, detail));
         }
         if self.unavailable > 0 {
-            let detail = "some objects are unreadable; start the offline peers, or remove them if \
-                          they are permanently lost";
+            let detail = "some objects are unreadable; start the offline peers. If one is permanently \
+                          lost, `shoal cluster remove PEER --force` gives those objects up";
             return Err(Fault::new(Kind::Unavailable, detail));
         }
         Ok(())
@@ -174,9 +174,7 @@ async fn check(
         }
         if !unreachable_peers.is_empty() {
             let names = Vec::from_iter(unreachable_peers.iter().cloned()).join(", ");
-            output::warning(&format!(
-                "{names}: offline or with a failed disk, so some replicas and fragments are not counted"
-            ));
+            output::warning(&format!("the copies on {names} are out of reach, and not counted"));
         }
     }
     Ok(totals)
