@@ -34,7 +34,8 @@ services:
       # A container's address changes when it is recreated, but its name does not.
       SHOAL_ANNOUNCE: /dns4/a/tcp/4779
     ports: ["127.0.0.1:4780:4780", "127.0.0.1:4781:4781"]
-    volumes: ["a:/var/lib/shoal"]
+    # In the short syntax, Compose takes `a:` for a Windows drive.
+    volumes: [{type: volume, source: a, target: /var/lib/shoal}]
 
   invite:
     <<: *shoal
@@ -46,7 +47,10 @@ services:
       METRICS_TOKEN_FILE: /metrics/token
     healthcheck:
       disable: true
-    volumes: ["a:/var/lib/shoal:ro", "tickets:/tickets", "metrics:/metrics"]
+    volumes:
+      - {type: volume, source: a, target: /var/lib/shoal, read_only: true}
+      - tickets:/tickets
+      - metrics:/metrics
 
   b:
     <<: *peer
@@ -57,7 +61,7 @@ services:
       SHOAL_ANNOUNCE: /dns4/b/tcp/4779
       JOIN_TICKET_FILE: /tickets/b
     ports: ["127.0.0.1:4782:4780", "127.0.0.1:4783:4781"]
-    volumes: ["b:/var/lib/shoal", "tickets:/tickets:ro"]
+    volumes: [{type: volume, source: b, target: /var/lib/shoal}, "tickets:/tickets:ro"]
 
   c:
     <<: *peer
@@ -68,7 +72,7 @@ services:
       SHOAL_ANNOUNCE: /dns4/c/tcp/4779
       JOIN_TICKET_FILE: /tickets/c
     ports: ["127.0.0.1:4784:4780", "127.0.0.1:4785:4781"]
-    volumes: ["c:/var/lib/shoal", "tickets:/tickets:ro"]
+    volumes: [{type: volume, source: c, target: /var/lib/shoal}, "tickets:/tickets:ro"]
 
   prometheus:
     image: prom/prometheus:v3.5.0
