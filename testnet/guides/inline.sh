@@ -107,6 +107,11 @@ prepare_inline() {
         'shoal '@(ls|download|mv|rm)' Photos/'*) shoal upload album/oslo.jpg --to Photos/ ;;
         'shoal download') add photos/oslo.jpg -o copy.jpg ;;
         'shoal restore'?( -r)) shoal rm photos/oslo.jpg && add photos/oslo.jpg ;;
+        'shoal restore --undo')
+            shoal upload scan.pdf --to shoal://docs/undone/ && add "$(first_id shoal activity docs/undone)" docs/undone
+            ;;
+        'shoal fsck --repair-from') add album ;;
+        *'--owner ann --home') shoal bucket show home-ann || shoal bucket create home-ann ;;
         'shoal upload'*) add scan.pdf --to shoal://docs/ ;;
         'shoal trash empty') shoal upload scan.pdf --to home-admin/old && shoal rm home-admin/old && add --yes ;;
         'shoal backup') add album --to home-admin/Backups/ ;;
