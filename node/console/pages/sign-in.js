@@ -95,7 +95,7 @@ export function signInPage(_params, signal) {
     usesToken
       ? html`On a new cluster, use the <code>admin-token</code> file in the first peer's data
           directory.`
-      : html`No password, or forgot it? Ask an administrator for an invitation link. If that is you,
+      : html`No password, or forgot it? Ask an administrator for a link to set one. If that is you,
           run <code>sudo shoal user invite admin</code> on one of the cluster's machines.`;
 
   return () =>

@@ -78,6 +78,17 @@ test("Done applies a link's options, and Escape asks", async ({ ui, page, cluste
   await expect(replace).not.toBeChecked();
   await ui.complete("Cancel", { Label: "never made" });
   expect(await links()).toEqual([link]);
+
+  // A password is meant to close an open link, also one from an earlier visit.
+  await ui.act("Share", "may.txt");
+  const laterUrl = await createLink(page);
+  await ui.complete("Done");
+  await ui.act("Share", "may.txt");
+  await ui.click("Link options");
+  await ui.dialog.getByLabel("Password").fill("for the auditor");
+  await expect(replace).toBeChecked();
+  await ui.submit("Done");
+  await expect.poll(async () => (await fetch(laterUrl)).status).toBe(404);
 });
 
 test("a fixed link keeps the file as it was", async ({ ui, page, cluster }) => {

@@ -56,7 +56,7 @@ export function bucketsPage(_params, signal) {
         isBucketPublic(bucket) || bucket.public_access
           ? html`<div class="tags">${bucketBadges(bucket)}</div>`
           : bucket.private
-            ? "Private"
+            ? `Private${bucket.public_folders?.length ? ", except its published folders" : ""}`
             : "Unrestricted users",
     },
     {

@@ -107,8 +107,9 @@ async function invite(user, lifetimeDays, isReset = false) {
   const link = linkOrigin() + path + (isReset ? "&reset=true" : "");
   return [
     html`<p>
-      Send this message to ${user}. The first person to open its link gets the account. Copy it now:
-      it is shown only once.
+      Send this message to ${user}. The first person to open its link
+      ${isReset ? "chooses the new password" : "gets the account"}. Copy it now: it is shown only
+      once.
     </p>`,
     copyMessage(
       isReset ? "Message" : "Invitation",

@@ -102,8 +102,8 @@ function typeOf({ access_key, device, login }) {
 
 /** @param {Token} token */
 function scopeOf({ scope }) {
-  if (!scope) return nothing;
-  return html`<div class="muted">${SCOPES[scope] ?? scope.replace("bucket:", "Only ")}</div>`;
+  const limit = scope && (SCOPES[scope] ?? scope.replace("bucket:", "Only "));
+  return html`<div class="muted">${limit || "All of the user's rights"}</div>`;
 }
 
 /** @param {Token} token */
@@ -183,8 +183,13 @@ async function newS3KeyDialog(user) {
 
 /** @param {string} user */
 export async function newTokenDialog(user) {
-  const fields = () =>
-    isAdmin() ? checkbox("Only for reading metrics", "metrics", false) : nothing;
+  const fields = () => [
+    html`<p class="muted">
+      A token has all the rights of its user${isAdmin() ? ", also an administrator's" : ""}. An S3
+      key or a device password can have fewer.
+    </p>`,
+    isAdmin() ? checkbox("Only for reading metrics", "metrics", false) : nothing,
+  ];
   const created = await createDialog("New token", user, fields, (body, value) =>
     createToken({ ...body, metrics: Boolean(value("metrics")) }),
   );

@@ -63,6 +63,7 @@ export function linksSection(target, signal, isWholeHome) {
   let hasOptions = false;
   let isEdited = false;
   let isDropBox = false;
+  let hasPassword = false;
   /** The link whose address is shown. */
   let shownId = "";
   /** The link that this dialog made without options. Options that follow are usually meant for it. */
@@ -80,10 +81,15 @@ export function linksSection(target, signal, isWholeHome) {
     hasOptions = isOpen;
     isEdited = false;
     isDropBox = false;
+    hasPassword = false;
     redraw();
   }
 
-  function onInput() {
+  /** @param {Event} event */
+  function onInput({ target }) {
+    if (target instanceof HTMLInputElement && target.name === "password") {
+      hasPassword = Boolean(target.value);
+    }
     isEdited = true;
     changes.failure = "";
     redraw();
@@ -177,7 +183,8 @@ export function linksSection(target, signal, isWholeHome) {
       ? checkbox(
           "Replace the previous link, which stops working",
           "replace",
-          previousLink()?.id === plainId,
+          // A password protects nothing while an open link remains.
+          previousLink()?.id === plainId || (hasPassword && !previousLink()?.password),
         )
       : nothing,
   ];
