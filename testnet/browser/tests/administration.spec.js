@@ -113,6 +113,7 @@ test("a user sees only the controls they may use", async ({
   await page.keyboard.press("Escape");
   await expect(await ui.openMenu()).toHaveText([
     "Download as ZIP",
+    "Activity",
     "Deleted files",
     "Bucket settings",
   ]);

@@ -242,7 +242,7 @@ test("undoing a row of the activity keeps a colleague's later edit", async ({ ui
 
   await ui.signIn("folder", { bucket, prefix: "work/" });
   await ui.act("Activity");
-  await expect(ui.row("vandal")).toContainText(/3 changed.*\.txt/s);
+  await expect(ui.dialog.getByRole("row", { name: "vandal" })).toContainText(/3 changed.*\.txt/s);
   await ui.inspect("activity");
   await ui.click("Undo 3 changed by vandal");
   await expect(ui.dialog).toContainText("2 files to restore");

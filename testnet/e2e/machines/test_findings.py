@@ -332,7 +332,7 @@ def one_machine_cannot_send(home):
     assert "not welcome" not in home.shoal("alert", "ls") + home.shoal("doctor")
     home.last.daemon.stop()
     home.last.start()
-    finding = yield "alerts", f"{home.last.name} cannot send", "Resolved on"
+    finding = yield "alerts", f"{home.last.name} cannot send", "Resolved: alerts may not arrive"
     home.mail.refused.remove(f"{home.last.name}.localdomain")
     home.follow_advice(finding, "alert test")
 
@@ -342,7 +342,7 @@ def one_mailbox_is_closed(home):
     home.mail.refused.add("ann@example.com")
     assert "ann@example.com it said" in home.shoal("alert", "test", status=6)
     assert home.mail.count("Test message") == 3
-    finding = yield "alerts", "1 of 2 recipients got nothing", "Resolved on"
+    finding = yield "alerts", "1 of 2 recipients got nothing", "Resolved: alerts may not arrive"
     home.mail.refused.remove("ann@example.com")
     home.follow_advice(finding, "alert test")
 

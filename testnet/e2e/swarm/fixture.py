@@ -31,9 +31,11 @@ class Swarm(Cluster):
     def store(self, count, size=BLOCK_BYTES):
         """Writes new files, and returns their names."""
         names = [f"files/{len(self.files) + number}" for number in range(count)]
-        self.files |= {name: random_bytes(name, size) for name in names}
+        contents = {name: random_bytes(name, size) for name in names}
         with ThreadPoolExecutor(self.simultaneous_writes) as pool:
-            list(pool.map(lambda name: self.put(name, self.files[name]), names))
+            list(pool.map(self.put, contents, contents.values()))
+        # Running clients read any file in this list, so it has only acknowledged ones.
+        self.files |= contents
         return names
 
     def assert_files(self):

@@ -123,6 +123,10 @@ def test_disk_reserve(fixture: Fixture) -> None:
         fixture.put(name, content)
     assert laptop.sync(status=None).returncode != 0
     assert len(laptop.files()) > 10 and fixture.get("note") == b"note"
+    # A file that has just been written also counts as claimed, so a run can leave room for a few more.
+    count = 0
+    while count < (count := len(laptop.files())):
+        laptop.sync(status=None)
     assert shutil.disk_usage(laptop.folder).free > MIB // 4
     with fixture.relay.traffic_below(300_000):
         assert ".shoal/trash" in laptop.sync(status=None).stderr

@@ -134,7 +134,7 @@ async fn lost_leaf(ctx: &Ctx) -> anyhow::Result<()> {
     expect_loss_reported(ctx, &cluster, &url).await.context("after a scrub")?;
     let listed = shoal(&folder, &[&url], &["fsck", "box"]).await?.expect(7)?.out;
     ensure!(listed.contains("box/scrubbed") && !listed.contains("box/read"), "{listed}");
-    shoal(&folder, &[&url], &["rm", "box/scrubbed"]).await?.expect(0)?;
+    shoal(&folder, &[&url], &["fsck", "--delete-lost"]).await?.expect(0)?;
     wait_for_health(ctx, &url, |status| status.health.lost_objects == 0).await?;
     all_replicated(&cluster, &url).await
 }
