@@ -163,9 +163,9 @@ fn a_sync_and_the_status_say_when_files_are_at_one_site() {
 fn a_dead_machine_with_the_only_copy_of_a_file_stays_a_member() {
     let mut house = Household::start(1);
     house.kill_old();
+    house.expect("cluster remove attic", 4, "could lose files");
     house.join_successor();
     house.expect("cluster replace attic --yes", 4, "could lose files");
-    house.expect("cluster remove attic", 4, "could lose files");
     assert_eq!(house.member_count(), 4);
 }
 

@@ -109,6 +109,12 @@ fn bodies(route: &str) -> Vec<Value> {
             let changes = bodies("POST trash/{bucket}").into_iter();
             changes.map(|change| json!({ "changes": [change] })).collect()
         }
+        "POST undo-plan/{bucket}" => vec![
+            json!({ "id": "$version" }),
+            json!({ "prefix": "$key/", "id": "$version" }),
+            json!({ "held": ["$key"] }),
+            json!({ "prefix": "$key", "held": ["$key"] }),
+        ],
         "POST moves/{bucket}" => {
             vec![json!({ "moves": [{ "from": "$key", "version": "$version", "to": "moved" }] })]
         }
