@@ -1,5 +1,6 @@
 """Dynamic DNS for the emulated internet."""
 
+import math
 import socket
 import struct
 import threading
@@ -37,6 +38,9 @@ class Names:
     def lag(self, seconds):
         self.stale = {router: router.gateway.address for router in self.routers.values()}
         self.lag_ends = time.monotonic() + seconds
+
+    def redirect(self, router, address):
+        self.stale, self.lag_ends = {router: address}, math.inf
 
     def add(self, home, router):
         name = f"{home}.example.net"

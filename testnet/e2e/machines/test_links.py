@@ -56,6 +56,19 @@ def test_late_name_server(suite):
     wait_until("the saved record", lambda: link_of(ben)["seen"]["last_address"] == address, 0.5)
 
 
+def test_name_leads_to_a_carrier(suite):
+    """Ann's dynamic DNS reports the address that her router has inside her provider's network."""
+    internet = Internet(suite)
+    names = Names(internet)
+    ann, name = reachable_home(internet, names, "ann")
+    ben = Home(Router(internet), "ben")
+    ticket, _ = invite(ann, "--address", name)
+    ann.peers[0].kill()
+    names.redirect(ann.network, "100.64.0.2")
+    refusal = ben.attempt("friend", "add", ticket, "--as", "ann", status=None)
+    assert refusal.returncode and f"{name} leads to 100.64.0.2" in refusal.stderr, refusal.stderr
+
+
 def full_test_name_stays_among_friends(suite):
     """Ben stores Ann's name in Kademlia and uses her as a relay, and his friend Cat must learn neither."""
     internet = Internet(suite)

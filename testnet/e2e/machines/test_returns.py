@@ -7,14 +7,17 @@ import threading
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
 
 from harness.cluster import Cluster, Peer
 from harness.files import MIB, random_bytes
-from harness.processes import wait_until
+from harness.processes import eventually, run, wait_until
 from harness.suite import Suite
 
 from machines.homes import Home
-from machines.internet import Internet
+from machines.internet import PUBLIC, Internet
+from machines.names import Names
+from machines.peers import PORT
 
 
 def test_pulled_cable(suite: Suite) -> None:
@@ -118,3 +121,57 @@ def test_stalled_downloads(suite: Suite) -> None:
             statuses.append(client.recv(12)[-3:])
         assert set(statuses) == {b"200", b"429"}, statuses
         assert cluster.http("GET", "/api/v1/objects/box/video") == content
+
+
+def full_test_unread_download_ends(suite: Suite) -> None:
+    cluster = Cluster(suite)
+    peer = cluster.peers[0]
+    cluster.http("PUT", "/api/v1/objects/box/video", random_bytes("video", 64 * MIB))
+    headers = f"host: localhost\r\nauthorization: Bearer {cluster.token}\r\n\r\n"
+    with socket.create_connection((peer.address, peer.port)) as client:
+        client.sendall(f"GET /api/v1/objects/box/video HTTP/1.1\r\n{headers}".encode())
+        assert client.recv(12).endswith(b"200")
+        start, own_end = time.monotonic(), f"sport = :{peer.port} and dport = :{client.getsockname()[1]}"
+        wait_until("the peer to close its end", lambda: not run("ss", "--tcp", "--no-header", own_end).stdout, 5)
+    print(f"the peer closed the connection after {time.monotonic() - start:.0f} s")
+
+
+def test_former_voters_start_first(suite: Suite) -> None:
+    """Two of five machines lose their votes while they are off, and then start with only one voter."""
+    cluster = Cluster(suite, size=5)
+
+    def voters() -> int:
+        return cluster.api("GET", "status")["health"]["voters"]
+
+    wait_until("five voters", lambda: voters() == 5, 1)
+    first, *missing = cluster.peers[:3]
+    early = cluster.peers[3:]
+    for peer in early:
+        peer.daemon.kill()
+    wait_until("three voters", lambda: voters() == 3, 1)
+    for peer in cluster.running():
+        peer.daemon.kill()
+    for peer in (first, *early):
+        peer.launch()
+
+    def check() -> None:
+        for peer in (first, *early):
+            status = cluster.shoal("cluster", "status", through=peer, status=None)
+            assert f"{missing[0].name} or {missing[1].name}" in status, status
+
+    eventually(check, 1)
+
+
+def test_dead_name_server(suite: Suite) -> None:
+    """The client's first name server never responds, so each lookup takes longer than a connection may."""
+    internet = Internet(suite, loss_percent=0)
+    names = Names(internet)
+    home = Home(internet, "ann", f"--tls-name=ann.example.net,{PUBLIC}.10")
+    machine = home.peers[0]
+    machine.url = f"https://{names.add('ann', internet)}:{PORT}"
+    names.redirect(internet, machine.host.address)
+    with machine.on_machine(), socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as silent:
+        silent.bind(("127.0.0.1", 53))
+        Path("resolv.conf").write_text(f"nameserver 127.0.0.1\nnameserver {internet.gateway_address}\n")
+        assert home.query("cluster", "status")["id"] == home.id
+        assert silent.recv(1500, socket.MSG_DONTWAIT), "the client asked the dead server first"
