@@ -161,18 +161,16 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         }
         let listing = self.remote.listing();
         let mut records = Vec::new();
-        let mut created = Vec::new();
+        let (mut created, mut left_renamed) = (Vec::new(), BTreeSet::new());
         for (path, (current, remedy)) in history {
             let own = steps.remove(&path);
             let is_listed = current == listing.get(&path).map(|it| it.version);
             // The undo of a mass deletion replaces nothing, and leaves other renames alone.
             let is_renamed = matches!(remedy, Remedy::Restore { moved_to: Some(_), .. });
             if reason.is_deletion() && own.is_none() && (current.is_some() || is_renamed) {
-                // No later question covers `a.locked` once someone has saved `a` again.
-                if matches!(remedy, Remedy::Delete)
-                    && shorter_names(&path).any(|it| listing.contains_key(it))
-                {
-                    created.push(path);
+                created.extend(matches!(remedy, Remedy::Delete).then_some(path));
+                if let Remedy::Restore { moved_to: Some(name), .. } = remedy {
+                    left_renamed.insert(name);
                 }
                 continue;
             }
@@ -206,6 +204,15 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                 }
                 (Remedy::Keep | Remedy::Doubt(_), None) => {}
             }
+        }
+        created.retain(|path| !left_renamed.contains(path));
+        // Files that were added beside a mass deletion are ordinary work, unless one is named after
+        // another, like `a.locked`. Once `a` is back, only a question about renames could cover them.
+        let is_original = |name: &str| {
+            steps.contains_key(name) || (left_renamed.is_empty() && listing.contains_key(name))
+        };
+        if reason.is_deletion() && !created.iter().any(|it| shorter_names(it).any(is_original)) {
+            return Ok(records);
         }
         let new_names: BTreeSet<String> =
             steps.values().filter_map(|it| it.renamed.clone()).collect();

@@ -213,3 +213,9 @@ fn recovery(run: &mut Run) -> Result<(), Violation> {
 fn any_clean_computer_returns_each_file_to_its_last_good_version() {
     super::check(super::QUICK_SEEDS, false, recovery);
 }
+
+#[test]
+#[ignore = "long"]
+fn rare_attacks_leave_no_damaged_file_unnamed() {
+    super::check(100, false, recovery);
+}
