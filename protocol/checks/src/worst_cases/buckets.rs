@@ -127,7 +127,6 @@ pub(super) fn settings(world: &mut World) {
             setting(BucketSetting::IndexContents(true)),
             setting(BucketSetting::Private),
             setting(BucketSetting::Open),
-            setting(BucketSetting::Home),
             configure(BucketChange::Versioning { enabled: true }),
             configure(BucketChange::PublicRead(true)),
             configure(BucketChange::Cors(vec![cors; S3_RULES_MAX])),
@@ -142,6 +141,7 @@ pub(super) fn settings(world: &mut World) {
             }),
         ],
     );
+    world.measure(admin(), [setting(BucketSetting::Home)]);
 }
 
 pub(super) fn scans(world: &mut World) {
