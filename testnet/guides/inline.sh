@@ -153,6 +153,10 @@ prepare_inline() {
             if [[ $command == *zone ]]; then add attic; else add 100GB; fi
             fill PEER attic
             ;;
+        *'cluster remove NAME --force')
+            new_machine && shoald setup --name "lost$machine" --join "$(shoal cluster invite)" && stop "$machine"
+            fill NAME "lost$machine" && machine=1
+            ;;
         *'cluster '@(drain|remove))
             new_machine && shoald setup --name "old$machine" --join "$(shoal cluster invite)"
             command="shoal cluster drain old$machine && shoal cluster remove old$machine"
@@ -161,6 +165,7 @@ prepare_inline() {
         *--replace-disk*)
             stopped_peer 0 && fill /var/lib/shoal "$HOME/machine$machine/.local/share/shoal" && fill /mnt/hdd1 "/mnt/$machine-new"
             ;;
+        *'setup --cluster NAME') new_machine && fill NAME "spare$machine" ;;
         *'shoald setup'*--join*) new_machine && fill SITE office ;;
         *'shoald setup'*)
             mkdir -p .cargo/bin && ln -sf "$(type -P shoald)" .cargo/bin/
