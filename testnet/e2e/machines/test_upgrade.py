@@ -5,7 +5,7 @@ from pathlib import Path
 from unittest import SkipTest
 
 from harness.files import MIB, random_bytes
-from harness.processes import eventually, run
+from harness.processes import eventually, run, wait_until
 from harness.suite import Suite
 from two_way.computer import Computer, converge
 
@@ -26,6 +26,56 @@ def test_rolling(suite):
     cluster.restart_in_turn()
     cluster.restart_in_turn("--tls=auto")
     eventually(cluster.assert_certificates_are_healthy)
+
+
+def test_access_survives(suite):
+    """The release's setup and client make a cluster with their defaults, and everyone keeps what they had."""
+    daemon, client = released(suite, "SHOAL_RELEASED"), released(suite, "SHOAL_RELEASED_CLIENT")
+    home = Home(Internet(suite, loss_percent=0), "ann", program=daemon)
+    machine = home.peers[0]
+    access = {"SHOAL_ENDPOINT": machine.url, "SHOAL_CA_CERT": str(home.root)}
+
+    def old(command, **options):
+        return machine.run(client, *command.split(), SHOAL_TOKEN=home.token, **access, **options).strip()
+
+    def readable():
+        """Returns the buckets that each login can read, and those that are public."""
+        found = {user: [] for user in ("wide", "narrow", "anyone")}
+        for bucket in ("books", "letters", "album"):
+            for user in ("wide", "narrow"):
+                if machine.attempt("shoal", "cat", f"{bucket}/a/note", f"--profile={user}", status=None).stdout == "words":
+                    found[user].append(bucket)
+            if machine.run("curl", "-s", "--cacert", home.root, f"{machine.url}/public/{bucket}/a/note") == "words":
+                found["anyone"].append(bucket)
+        return found
+
+    Path("note").write_text("words")
+    for bucket in ("books", "letters", "album"):
+        old(f"upload note --to shoal://{bucket}/a/note")
+    old("publish --folder album/a/")
+    for user, option in (("wide", ""), ("narrow", "--restricted")):
+        old(f"user create {user} {option}")
+        old(f"user passwd {user}", stdin="a long secret")
+        login = ["login", machine.url, f"--user={user}", f"--profile={user}", f"--ca-cert={home.root}"]
+        machine.run(client, *login, stdin="a long secret")
+    old("grant books --user narrow --read")
+    before = readable()
+    assert before["wide"] == ["books", "letters", "album"] and before["anyone"] == ["album"], before
+    assert "books" in before["narrow"] and "letters" not in before["narrow"], before
+
+    machine.kill()
+    machine.start()
+    assert readable() == before
+    home.shoal("cluster", "upgrade")
+    assert readable() == before
+
+    home.shoal("upload", "note", "--to", "shoal://later/note")
+    machine.run("shoal", "cat", "later/note", "--profile=wide", status=3)
+    home.shoal("bucket", "set", "later", "--private=false")
+    assert machine.run("shoal", "cat", "later/note", "--profile=wide") == "words"
+    wait_until("the finding", lambda: "wide can read" in home.shoal("doctor", "--json", status=None), 1)
+    home.shoal("user", "set", "wide", "--restricted")
+    assert "letters" not in readable()["wide"]
 
 
 def use_client(client, bucket):
