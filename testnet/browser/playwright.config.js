@@ -36,6 +36,5 @@ export default defineConfig({
     },
     { name: "pdf", testDir: "tests", grep: /@pdf/ },
     { name: "screenshots", testDir: "screenshots", timeout: 900_000 },
-    { name: "bench", testDir: "bench", timeout: 3_600_000 },
   ],
 });

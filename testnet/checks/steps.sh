@@ -148,8 +148,8 @@ binaries_with() { # TEST_ARGUMENT...
 parts_tests() { binaries_with; }
 step_tests() { run_rust_tests "$1"; }
 
-# A test is ignored if it is long, needs another program or is a benchmark.
-long_tests=(--ignored --skip bench_test --skip full_only_)
+# A test is ignored if it is long or needs another program.
+long_tests=(--ignored --skip full_only_)
 parts_long_tests() { binaries_with "${long_tests[@]}"; }
 step_long_tests() { run_rust_tests "$1" "${long_tests[@]}"; }
 

@@ -42,8 +42,6 @@ mod transport;
 #[cfg(test)]
 mod bad_input_test;
 #[cfg(test)]
-mod bench_test;
-#[cfg(test)]
 mod block_sockets_test;
 #[cfg(test)]
 mod gossip_test;

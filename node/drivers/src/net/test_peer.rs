@@ -165,11 +165,6 @@ impl TestPeer {
             .expect("the network runs")
     }
 
-    /// Takes the inbox of a class, so that it can be read concurrently with the others.
-    pub(super) fn take(&mut self, class: Class) -> mpsc::Receiver<Inbound> {
-        std::mem::replace(self.inboxes.get_mut(class), mpsc::channel(1).1)
-    }
-
     /// Returns the number of frames in an inbox.
     pub(super) fn waiting(&self, class: Class) -> usize {
         self.inboxes.get(class).len()
