@@ -6,8 +6,6 @@ pub mod bench;
 pub mod chaos;
 pub mod harness;
 pub mod http;
-#[cfg(feature = "benchmarks")]
-pub mod plot;
 #[cfg(feature = "fault-tests")]
 mod process;
 #[cfg(feature = "fault-tests")]

@@ -1,4 +1,4 @@
-//! Reads a process's CPU time, memory use and I/O counters from `/proc`. Linux only.
+//! Reads a process's CPU time and memory use from `/proc`. Linux only.
 //!
 //! See proc_pid_stat(5) and proc_pid_status(5) for the formats.
 
@@ -8,20 +8,14 @@ use std::path::Path;
 #[cfg(any(test, feature = "benchmarks"))]
 const TICKS_PER_S: f64 = 100.0;
 
-/// The position of `utime`, which `stime`, `cutime` and `cstime` follow, after the command name.
+/// The position of `utime`, which `stime` follows, after the command name.
 #[cfg(any(test, feature = "benchmarks"))]
 const UTIME_FIELD: usize = 11;
 
 /// Returns user plus system CPU time in seconds. Also works for a zombie.
 #[cfg(any(test, feature = "benchmarks"))]
 pub(crate) fn cpu_s(pid: u32) -> Option<f64> {
-    cpu_s_of(&std::fs::read_to_string(file(pid, "stat")).ok()?, UTIME_FIELD)
-}
-
-/// Returns the CPU time, in seconds, of the descendants that have exited and been waited for.
-#[cfg(feature = "benchmarks")]
-pub(crate) fn children_cpu_s(pid: u32) -> Option<f64> {
-    cpu_s_of(&std::fs::read_to_string(file(pid, "stat")).ok()?, UTIME_FIELD + 2)
+    cpu_s_of(&std::fs::read_to_string(file(pid, "stat")).ok()?)
 }
 
 /// Returns the peak resident memory of a running process, in bytes.
@@ -32,32 +26,6 @@ pub(crate) fn peak_bytes(pid: u32) -> Option<u64> {
 /// Returns the resident memory of a running process, in bytes.
 pub(crate) fn resident_bytes(pid: u32) -> Option<u64> {
     bytes_of("VmRSS:", &std::fs::read_to_string(file(pid, "status")).ok()?)
-}
-
-/// Returns the resident memory of a running process without its mapped files, in bytes.
-#[cfg(feature = "benchmarks")]
-pub(crate) fn anonymous_bytes(pid: u32) -> Option<u64> {
-    bytes_of("RssAnon:", &std::fs::read_to_string(file(pid, "status")).ok()?)
-}
-
-/// Returns a counter of `/proc/PID/io`, such as `read_bytes:`.
-#[cfg(feature = "benchmarks")]
-pub(crate) fn io_bytes(pid: u32, field: &str) -> Option<u64> {
-    let text = std::fs::read_to_string(file(pid, "io")).ok()?;
-    text.lines().find_map(|line| line.strip_prefix(field))?.trim().parse().ok()
-}
-
-/// Returns the id of each thread of a process, and how often it has blocked and so had to be woken.
-#[cfg(feature = "benchmarks")]
-pub(crate) fn wake_ups(pid: u32) -> std::collections::BTreeMap<std::ffi::OsString, u64> {
-    let of_thread = |thread: std::fs::DirEntry| {
-        let status = std::fs::read_to_string(thread.path().join("status")).ok()?;
-        let count =
-            status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"))?;
-        Some((thread.file_name(), count.trim().parse().ok()?))
-    };
-    let threads = std::fs::read_dir(file(pid, "task")).into_iter().flatten();
-    threads.flatten().filter_map(of_thread).collect()
 }
 
 /// Returns whether a process has exited. A zombie counts as exited.
@@ -79,8 +47,8 @@ fn fields(stat: &str) -> impl Iterator<Item = &str> {
 }
 
 #[cfg(any(test, feature = "benchmarks"))]
-fn cpu_s_of(stat: &str, user_field: usize) -> Option<f64> {
-    let mut times = fields(stat).skip(user_field);
+fn cpu_s_of(stat: &str) -> Option<f64> {
+    let mut times = fields(stat).skip(UTIME_FIELD);
     let user: u32 = times.next()?.parse().ok()?;
     let system: u32 = times.next()?.parse().ok()?;
     Some((f64::from(user) + f64::from(system)) / TICKS_PER_S)
@@ -94,16 +62,16 @@ fn bytes_of(field: &str, status: &str) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use super::{UTIME_FIELD, bytes_of, cpu_s, cpu_s_of, has_ended, peak_bytes, resident_bytes};
+    use super::{bytes_of, cpu_s, cpu_s_of, has_ended, peak_bytes, resident_bytes};
 
     #[test]
     fn parses_counters_after_any_command_name() {
         let stat = "7 (a) b) (c) S 1 7 7 0 -1 4194560 22 0 0 0 150 25 0 0 20 0 1 0 5 6 7";
-        assert_eq!(cpu_s_of(stat, UTIME_FIELD), Some(1.75));
+        assert_eq!(cpu_s_of(stat), Some(1.75));
         let status = "Name:\tx\nVmHWM:\t    2048 kB\nVmRSS:\t 1 kB\n";
         assert_eq!(bytes_of("VmHWM:", status), Some(2 << 20));
         assert_eq!(bytes_of("VmRSS:", status), Some(1 << 10));
-        assert_eq!((cpu_s_of("", UTIME_FIELD), bytes_of("VmHWM:", "")), (None, None));
+        assert_eq!((cpu_s_of(""), bytes_of("VmHWM:", "")), (None, None));
     }
 
     #[test]

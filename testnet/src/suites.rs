@@ -5,8 +5,6 @@ use clap::{Args, Subcommand};
 use shoal_testnet::bench::{self, BenchArgs};
 use shoal_testnet::chaos;
 use shoal_testnet::harness::cables;
-#[cfg(feature = "benchmarks")]
-use shoal_testnet::plot::{self, PlotArgs};
 use shoal_testnet::sim::{self, SimArgs};
 use tokio::runtime::Runtime;
 
@@ -19,9 +17,6 @@ pub(super) enum Suite {
     /// Run benchmarks.
     #[cfg(feature = "benchmarks")]
     Bench(Box<BenchArgs>),
-    /// Measure and plot failover, cluster growth, repair and work stealing.
-    #[cfg(feature = "benchmarks")]
-    Plot(PlotArgs),
 }
 
 #[derive(Debug, Args)]
@@ -63,15 +58,10 @@ impl Suite {
             }
             #[cfg(feature = "benchmarks")]
             Self::Bench(args) => {
-                if bench::needs_cables(&args) {
+                if args.needs_cables() {
                     cables::enter()?;
                 }
                 runtime.block_on(bench::main(&args, &mut std::io::stdout()))
-            }
-            #[cfg(feature = "benchmarks")]
-            Self::Plot(args) => {
-                runtime.block_on(plot::main(&args, &mut std::io::stdout()))?;
-                Ok(true)
             }
         }
     }

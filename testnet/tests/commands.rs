@@ -57,8 +57,7 @@ fn skipped_scenarios_fail_the_run_unless_they_are_allowed() {
 fn compare_measures_shoal_and_skips_missing_rivals() {
     let dir = tempfile::tempdir().unwrap();
     let arguments = "bench compare --operations put,signed-put,first-get,get,list,delete --sizes 4KiB --clients 2 --rounds 1 --seconds 0.1 --dir data --out out --json";
-    let json: serde_json::Value = serde_json::from_str(&testnet(dir.path(), arguments)).unwrap();
-    let results = &json["compare"];
+    let results: serde_json::Value = serde_json::from_str(&testnet(dir.path(), arguments)).unwrap();
     assert_eq!(
         results["skipped"],
         serde_json::json!(["seaweedfs", "seaweedfs-fsync", "garage", "minio"])
@@ -72,46 +71,6 @@ fn compare_measures_shoal_and_skips_missing_rivals() {
     }
     let peaks = &results["systems"]["shoal"]["peak_memory"]["rounds"][0];
     assert_eq!(peaks.as_object().unwrap().len(), 3);
-    assert!(dir.path().join("out/compare.png").is_file());
+    assert!(dir.path().join("out/compare.md").is_file());
     assert_eq!(std::fs::read_dir(dir.path().join("data")).unwrap().count(), 0);
-}
-
-#[cfg(feature = "benchmarks")]
-#[test]
-fn multipart_reports_every_daemon() {
-    let dir = tempfile::tempdir().unwrap();
-    let out = testnet(dir.path(), "bench multipart --size 9000000 --dir data --json");
-    let json: serde_json::Value = serde_json::from_str(&out).unwrap();
-    assert_eq!(json["multipart"]["daemons"].as_array().unwrap().len(), 3);
-}
-
-#[cfg(feature = "benchmarks")]
-#[test]
-#[ignore = "long"]
-fn contents_finds_as_many_matches_as_sqlite() {
-    let dir = tempfile::tempdir().unwrap();
-    let arguments = "bench contents --contents-parts foreground,sqlite,best --contents-documents 100 --contents-peers 1 --contents-queries 3 --contents-seconds 1 --contents-encrypt --dir data --json";
-    let json: serde_json::Value = serde_json::from_str(&testnet(dir.path(), arguments)).unwrap();
-    let figures = json["contents"]["figures"].as_array().unwrap();
-    let value = |name: &str| figures.iter().find(|it| it["name"] == name)?["value"].as_f64();
-    assert_eq!(value("backfill: extractions"), Some(100.0));
-    assert_eq!(value("queries whose match counts differ"), Some(0.0));
-    assert!(value("best: p99 of Shoal / p99 of SQLite").is_some());
-}
-
-#[cfg(feature = "benchmarks")]
-#[test]
-#[ignore = "long"]
-fn relevance_finds_the_judged_document_in_another_cluster() {
-    let dir = tempfile::tempdir().unwrap();
-    let documents = ".I 1\n.W\nherring recipes\n.I 2\n.W\nthe herring quota";
-    let question = ".I 1\n.W\nWho sets herring quotas?";
-    for (name, text) in [("a.all", documents), ("a.qry", question), ("a.rel", "1 2")] {
-        std::fs::write(dir.path().join(name), text).unwrap();
-    }
-    let out = testnet(dir.path(), "bench relevance . --relevance-clusters 2 --dir data --json");
-    let json: serde_json::Value = serde_json::from_str(&out).unwrap();
-    for engine in 0..2 {
-        assert_eq!(json["relevance"]["engines"][engine]["questions"]["ndcg"], 1.0, "{json}");
-    }
 }

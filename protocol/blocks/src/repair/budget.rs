@@ -61,8 +61,7 @@ impl BudgetSettings {
     /// Returns the default limits, capped at `bytes_per_second_max`.
     ///
     /// The floors are estimates: a constantly busy peer repairs a terabyte in a day and a half, or
-    /// in five hours if every block has one replica left. `testnet bench --only repair` measures
-    /// the effect on readers.
+    /// in five hours if every block has one replica left.
     #[must_use]
     pub fn at_most(bytes_per_second_max: u64) -> Self {
         Self {

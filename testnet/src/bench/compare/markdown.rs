@@ -4,7 +4,6 @@ use std::fmt;
 
 use super::plan::System;
 use super::results::{Comparison, Metrics, Row};
-use crate::plot::figure::number;
 
 /// Stands in for a figure that was not measured.
 const MISSING: &str = "n/a";
@@ -126,7 +125,7 @@ pub(super) fn rounded(value: f64) -> String {
     } else if value < 100.0 {
         format!("{value:.1}")
     } else {
-        number(value.round())
+        format!("{value:.0}")
     }
 }
 
@@ -162,7 +161,7 @@ mod tests {
         for expected in [
             "| Throughput | Clients | Shoal | SeaweedFS | Shoal / SeaweedFS |",
             "|---|---|---|---|---|",
-            "| PUT 4 KiB, ops/s | 16 | 2,000 | 2,500 (3 failed) | 0.80 |",
+            "| PUT 4 KiB, ops/s | 16 | 2000 | 2500 (3 failed) | 0.80 |",
             "| Repeated GET 64 MiB, MB/s | 1 | 671 | n/a | n/a |",
             "| PUT 4 KiB | 16 | 20.0 / 0.50 | 20.0 / 0.40 (3 failed) |",
             "| SeaweedFS | 1.0 | n/a | fsync |",

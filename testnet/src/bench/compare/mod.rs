@@ -3,7 +3,6 @@
 //! In each round, every system starts empty, runs all cells and is deleted before the next one starts, so that no
 //! system pays for another's background work. `docs/internals/benchmarks.md` describes the method.
 
-mod chart;
 mod cluster;
 mod load;
 mod markdown;
@@ -20,8 +19,7 @@ use super::interrupt::Interrupts;
 use super::raw;
 use super::report::{median, progress};
 use super::s3::Payloads;
-use super::scratch::Scratch;
-use crate::{plot, process};
+use crate::process;
 pub(super) use cluster::Cluster;
 use load::Load;
 pub(super) use plan::CompareArgs;
@@ -36,7 +34,7 @@ const RAW_BYTES: u64 = 256 << 20;
 
 /// Runs the comparison. A system's failure is recorded in the result and does not stop the others.
 pub(super) async fn run(
-    scratch: &Scratch,
+    scratch: &Path,
     args: &CompareArgs,
     rounds: u32,
 ) -> anyhow::Result<Comparison> {
@@ -56,12 +54,12 @@ pub(super) async fn run(
     let payloads = Payloads::new();
     let (mut raws, mut md5_rates) = (Vec::new(), Vec::new());
     for round in 1..=rounds {
-        raws.push(raw::measure(scratch.path(), RAW_BYTES).await?);
+        raws.push(raw::measure(scratch, RAW_BYTES).await?);
         md5_rates.push(raw::md5(RAW_BYTES));
         for one in &installed {
             let label = format!("round {round}, {}", one.system.name());
             // Startup is not cancelled, because that could leave processes that nothing owns yet.
-            let started = one.start(scratch.path(), args).await;
+            let started = one.start(scratch, args).await;
             let measured = async {
                 measure(one.system, &started?, &payloads, args, &label, &mut comparison).await
             };
@@ -143,6 +141,5 @@ async fn measure(
 fn save(comparison: &Comparison, dir: &Path) -> anyhow::Result<()> {
     fs::write(dir.join("compare.md"), comparison.to_string())?;
     fs::write(dir.join("compare.json"), serde_json::to_vec_pretty(comparison)?)?;
-    plot::save(&chart::figure(comparison), dir)?;
     Ok(())
 }

@@ -84,7 +84,6 @@ impl Operation {
 }
 
 #[derive(Clone, Debug, Args)]
-#[command(next_help_heading = "Options for compare")]
 pub(in crate::bench) struct CompareArgs {
     /// Systems to measure (default: Shoal and each of the others that is on PATH).
     #[arg(long, value_name = "LIST", value_enum, value_delimiter = ',')]
@@ -104,10 +103,13 @@ pub(in crate::bench) struct CompareArgs {
     /// Give each node its own disk whose syncs take this long, such as 8 for a hard disk. Needs root.
     #[arg(long, value_name = "MS", value_parser = clap::value_parser!(u16).range(0..=1_000))]
     pub(in crate::bench) sync_ms: Option<u16>,
-    /// Also write the chart, the tables and the JSON results to this directory.
+    /// Number of rounds. The report shows medians.
+    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=100))]
+    pub(in crate::bench) rounds: u32,
+    /// Also write the tables and the JSON results to this directory.
     #[arg(long, value_name = "DIR")]
     pub(super) out: Option<PathBuf>,
-    /// Extra flags for every Shoal daemon, after `--`. Contents, growth, links, multipart and relevance use them too.
+    /// Extra flags for every Shoal daemon, after `--`.
     #[arg(last = true)]
     pub(in crate::bench) flags: Vec<String>,
 }

@@ -11,14 +11,16 @@ use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use tokio::sync::Semaphore;
 
 use super::plan::ClientKind;
-use crate::bench::client::run_program;
-use crate::bench::multipart::{CONCURRENT_PARTS, PART_BYTES};
 use crate::bench::s3::{Credentials, Object, Request, Target};
 use crate::chaos::wait::Stopwatch;
 use crate::harness::tokens;
 
 /// The bucket that the S3 client uses by default.
 pub(super) const BUCKET: &str = "bench";
+
+/// The defaults of the AWS CLI.
+const PART_BYTES: usize = 8 << 20;
+const CONCURRENT_PARTS: usize = 10;
 
 /// The default numbers of concurrent requests in the AWS CLI and in rclone.
 const S3_REQUESTS: u16 = 10;
@@ -91,7 +93,7 @@ impl Transfer<'_> {
             let parts = ranges(file).zip(1_usize..).map(|(range, number)| async move {
                 let _slot = slots.acquire().await?;
                 let pieces = self.s3.payloads.pieces_in(file, range);
-                anyhow::Ok((number, client.put_part_from(endpoint, upload, number, pieces).await?))
+                anyhow::Ok((number, client.put_part(endpoint, upload, number, pieces).await?))
             });
             let etags = try_join_all(parts).await?;
             client.complete_multipart(endpoint, upload, &etags).await
@@ -156,7 +158,14 @@ impl Transfer<'_> {
 
     async fn run_cli(&self, arguments: &[&str]) -> anyhow::Result<f64> {
         let url = self.url.context("the CLI needs a Shoal cluster")?;
-        Ok(run_program(self.cli, url, arguments, Some(self.dir)).await?.elapsed_s)
+        let mut command = tokio::process::Command::new(self.cli);
+        command.args(arguments).args(["--endpoint", url]).kill_on_drop(true);
+        command.env("XDG_CACHE_HOME", std::path::absolute(self.dir)?).env_remove("SHOAL_TOKEN");
+        command.envs(tokens::of(url).map(|token| ("SHOAL_TOKEN", token)));
+        let stopwatch = Stopwatch::start();
+        let output = command.output().await?;
+        ensure!(output.status.success(), "shoal: {}", String::from_utf8_lossy(&output.stderr));
+        Ok(stopwatch.elapsed().as_secs_f64())
     }
 }
 

@@ -8,6 +8,7 @@ use reqwest::Method;
 use serde_json::json;
 
 use super::clients::{BUCKET, Transfer};
+use super::copies::{self, ensure_converted, set_class};
 use super::plan::{
     ClientKind, DISTANT, GATEWAY, Layout, LinksArgs, MIB, Part, SLOWDOWN, Setup, Storage,
 };
@@ -15,14 +16,16 @@ use super::results::{Direction, LatencyRow, TransferRow};
 use super::tcp::TcpRates;
 use super::throttle::Throttle;
 use crate::bench::compare::{Cluster, SeaweedHost, retry, start_seaweedfs};
-use crate::bench::dataset::{self, REPLICAS};
-use crate::bench::erasure::{CLASS, ensure_converted, set_class};
 use crate::bench::report::median;
 use crate::bench::s3::{Object, Payloads, Request, Target};
+use crate::chaos::dataset;
 use crate::chaos::wait::{Stopwatch, pause};
 use crate::harness::cables::{ShapedNetwork, Traffic};
 use crate::harness::{Testnet, UpOptions, find_on_path, program};
 use crate::http::Http;
+
+const REPLICAS: u8 = 3;
+const CLASS: &str = "2+1";
 
 /// Writes that open the connections between servers, and make SeaweedFS allocate its volumes.
 const WARM_UP_WRITES: usize = 8;
@@ -99,7 +102,7 @@ impl<'a> Deployment<'a> {
 
     /// Creates the bucket and waits until the cluster accepts writes.
     pub(super) async fn prepare(&mut self) -> anyhow::Result<()> {
-        dataset::wait_for_voters(&self.http, &self.urls).await?;
+        copies::wait_for_voters(&self.http, &self.urls).await?;
         retry(&self.cluster, || self.s3.create_bucket()).await?;
         if self.setup.storage == Storage::Coded {
             retry(&self.cluster, || set_class(&self.http, &self.urls[GATEWAY], BUCKET, CLASS))
@@ -261,7 +264,7 @@ impl<'a> Deployment<'a> {
                 self.written_bytes * 3 / 2
             }
         };
-        let missing = dataset::status(&self.http, &self.urls).await?.blocks_missing_copies;
+        let missing = copies::status(&self.http, &self.urls).await?.blocks_missing_copies;
         ensure!(missing == 0, "{missing} blocks are under-replicated");
         // Repair reports a missing replica only after it has compared inventories.
         let used = dataset::sum(&self.http, &self.urls, "shoal_store_used_bytes").await?;

@@ -5,6 +5,7 @@
 
 pub(super) mod between;
 mod clients;
+mod copies;
 mod deployment;
 mod plan;
 mod results;
@@ -14,11 +15,12 @@ mod throttle;
 
 use std::time::Duration;
 
+use std::path::Path;
+
 use anyhow::{Context, ensure};
 
 use super::interrupt::Interrupts;
 use super::report::progress;
-use super::scratch::Scratch;
 use crate::harness::cables::ShapedNetwork;
 use crate::harness::{WanLink, find_on_path};
 use deployment::{Deployment, LATENCY_SIZES};
@@ -34,7 +36,7 @@ const SEAWEEDFS_SKIPPED: &str = "SeaweedFS was skipped, because `weed` is not on
 
 /// Transfers at least `size` bytes per row. A cluster's failure is recorded and does not stop the others.
 pub(super) async fn run(
-    scratch: &Scratch,
+    scratch: &Path,
     args: &LinksArgs,
     size: u64,
     flags: &[String],
@@ -76,8 +78,7 @@ pub(super) async fn run(
     for setup in setups {
         let network = create_network(args, setup.layout, setup.peers)?;
         // Startup is not cancelled, because that could leave processes that nothing owns yet.
-        let started =
-            Box::pin(Deployment::start(args, setup, &network, scratch.path(), flags)).await;
+        let started = Box::pin(Deployment::start(args, setup, &network, scratch, flags)).await;
         let measured = async { measure(&mut started?, args, setup, size, &mut links).await };
         let outcome = interrupts.guard(Box::pin(measured)).await?;
         if let Err(error) = outcome {

@@ -65,7 +65,6 @@ pub(super) enum Part {
 }
 
 #[derive(Clone, Debug, Args)]
-#[command(next_help_heading = "Options for links")]
 pub(in crate::bench) struct LinksArgs {
     /// Network layouts.
     #[arg(

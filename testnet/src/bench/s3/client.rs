@@ -66,7 +66,6 @@ pub(crate) struct Client {
     signer: Signer,
     credentials: Credentials,
     payloads: Payloads,
-    bucket: &'static str,
 }
 
 impl Client {
@@ -75,29 +74,18 @@ impl Client {
         let http = builder.redirect(reqwest::redirect::Policy::none()).build()?;
         let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
         let signer = Signer::new(credentials, now)?;
-        Ok(Self {
-            http,
-            signer,
-            credentials: credentials.clone(),
-            payloads: payloads.clone(),
-            bucket: BUCKET,
-        })
-    }
-
-    pub(crate) fn in_bucket(self, bucket: &'static str) -> Self {
-        Self { bucket, ..self }
+        Ok(Self { http, signer, credentials: credentials.clone(), payloads: payloads.clone() })
     }
 
     pub(crate) async fn create_bucket(&self, endpoint: &str) -> anyhow::Result<()> {
-        let request =
-            self.request(Method::PUT, endpoint, &format!("/{}", self.bucket), UNSIGNED_PAYLOAD);
+        let request = self.request(Method::PUT, endpoint, &format!("/{BUCKET}"), UNSIGNED_PAYLOAD);
         send(request.header("content-length", 0)).await.context("cannot create the bucket")?;
         Ok(())
     }
 
     /// `endpoint` is `HOST:PORT`.
     pub(crate) async fn perform(&self, endpoint: &str, request: Request) -> anyhow::Result<()> {
-        let path = format!("/{}/{}", self.bucket, request.object().key());
+        let path = format!("/{BUCKET}/{}", request.object().key());
         let (name, outcome) = match request {
             Request::Put(object) => {
                 ("PUT", self.put(endpoint, &path, object, UNSIGNED_PAYLOAD).await.map(drop))
@@ -130,25 +118,14 @@ impl Client {
         endpoint: &str,
         key: &str,
     ) -> anyhow::Result<Upload> {
-        let body =
-            self.text(Method::POST, endpoint, &format!("/{}/{key}?uploads=", self.bucket)).await?;
+        let body = self.text(Method::POST, endpoint, &format!("/{BUCKET}/{key}?uploads=")).await?;
         let id = body.split_once("<UploadId>").and_then(|(_, rest)| rest.split_once('<'));
         let (id, _) = id.with_context(|| format!("the response has no upload id: {body:.300}"))?;
-        Ok(Upload { path: format!("/{}/{key}", self.bucket), id: id.to_owned() })
-    }
-
-    /// Uploads the part whose number is the object's id, and returns its ETag.
-    pub(crate) async fn put_part(
-        &self,
-        endpoint: &str,
-        upload: &Upload,
-        part: Object,
-    ) -> anyhow::Result<String> {
-        self.put_part_from(endpoint, upload, part.id, self.payloads.pieces(part)).await
+        Ok(Upload { path: format!("/{BUCKET}/{key}"), id: id.to_owned() })
     }
 
     /// Uploads a part with the given content, and returns its ETag.
-    pub(crate) async fn put_part_from(
+    pub(crate) async fn put_part(
         &self,
         endpoint: &str,
         upload: &Upload,
@@ -189,18 +166,11 @@ impl Client {
         object: Object,
         range: Range<usize>,
     ) -> anyhow::Result<()> {
-        let path = format!("/{}/{}", self.bucket, object.key());
+        let path = format!("/{BUCKET}/{}", object.key());
         let request = self
             .request(Method::GET, endpoint, &path, UNSIGNED_PAYLOAD)
             .header("range", format!("bytes={}-{}", range.start, range.end - 1));
         self.download(request, object, range).await.with_context(|| format!("GET {path}"))
-    }
-
-    pub(crate) async fn size_of(&self, endpoint: &str, key: &str) -> anyhow::Result<usize> {
-        let path = format!("/{}/{key}", self.bucket);
-        let response = send(self.request(Method::HEAD, endpoint, &path, UNSIGNED_PAYLOAD)).await?;
-        let length = response.headers().get("content-length").context("no Content-Length")?;
-        Ok(length.to_str()?.parse()?)
     }
 
     /// Returns the ETag.
@@ -233,10 +203,8 @@ impl Client {
 
     async fn list(&self, endpoint: &str, after: Object) -> anyhow::Result<()> {
         let (size, key) = (after.size, after.key());
-        let path = format!(
-            "/{}?list-type=2&max-keys={PAGE_KEYS}&prefix={size}-&start-after={key}",
-            self.bucket
-        );
+        let path =
+            format!("/{BUCKET}?list-type=2&max-keys={PAGE_KEYS}&prefix={size}-&start-after={key}");
         let page = self.text(Method::GET, endpoint, &path).await?;
         let is_full = page.contains(&format!("<KeyCount>{PAGE_KEYS}</KeyCount>"));
         ensure!(is_full, "the page does not have {PAGE_KEYS} keys: {page:.300}");

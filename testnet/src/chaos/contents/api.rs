@@ -33,8 +33,6 @@ impl Indexing {
 pub(crate) struct ContentHits {
     pub(crate) total: u32,
     pub(crate) hits: Vec<ContentHit>,
-    #[cfg(feature = "benchmarks")]
-    pub(crate) contents: Option<protocol_api::ContentCoverage>,
 }
 
 #[derive(Debug, Deserialize)]

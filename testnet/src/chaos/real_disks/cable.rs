@@ -1,4 +1,4 @@
-//! A FUSE server that stands between a loop device and its image, fails requests on command, and models their time.
+//! A FUSE server that stands between a loop device and its image, and fails or delays requests on command.
 //!
 //! It serves one file and never changes a stored byte, so whatever a peer loses behind it, the peer destroyed.
 //! The kernel's `fuse(4)` page describes the messages.
@@ -14,8 +14,6 @@ use std::time::Duration;
 use anyhow::ensure;
 use node_fakes::lock::lock;
 use rustix::io::Errno;
-
-use super::hard_disk::{HardDisk, Request};
 
 const FORGET: u32 = 2;
 const GETATTR: u32 = 3;
@@ -48,7 +46,6 @@ pub(super) enum CableFault {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Cable {
     fault: Arc<Mutex<Option<CableFault>>>,
-    model: Arc<Mutex<HardDisk>>,
     flush_delay: Arc<Mutex<Duration>>,
 }
 
@@ -80,17 +77,6 @@ impl Cable {
         *lock(&self.flush_delay) = time;
     }
 
-    /// Returns what a hard disk would have done since the last [`Self::take_work`].
-    #[cfg(feature = "benchmarks")]
-    pub(super) fn work(&self) -> super::hard_disk::DiskWork {
-        lock(&self.model).work
-    }
-
-    #[cfg(feature = "benchmarks")]
-    pub(super) fn take_work(&self) -> super::hard_disk::DiskWork {
-        std::mem::take(&mut lock(&self.model).work)
-    }
-
     fn serve(&self, mut channel: File, image: &File) {
         let mut buffer = vec![0; 2 * WRITE_BYTES_MAX as usize];
         while let Ok(length) = channel.read(&mut buffer) {
@@ -116,13 +102,6 @@ impl Cable {
         let offset = || u64::from_ne_bytes(field(arguments, 8));
         let size = || u32::from_ne_bytes(field(arguments, 16));
         let fault = *lock(&self.fault);
-        let request = match opcode {
-            READ => Some(Request::Read { offset: offset(), bytes: size() }),
-            WRITE => Some(Request::Write { offset: offset(), bytes: size() }),
-            FSYNC => Some(Request::Flush),
-            _ => None,
-        };
-        request.into_iter().for_each(|request| lock(&self.model).serve(request));
         match (opcode, fault) {
             (READ, Some(CableFault::ReadsFail))
             | (READ | WRITE | FSYNC, Some(CableFault::Unplugged)) => Err(Errno::IO),

@@ -1,22 +1,13 @@
-//! Disks for benchmarks: ones whose syncs are slow, and one that counts the bytes written to it.
+//! Disks for benchmarks, whose syncs are slow.
 
-use std::fs::{self, File};
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::Duration;
-
-use anyhow::Context;
-use rustix::fs::{major, minor, syncfs};
 
 use super::disk::{Disk, FileSystem};
 use super::pool::Pool;
 
 /// The images are sparse.
 const DISK_BYTES: u64 = 128 << 30;
-
-/// The unit and the position of the written sectors in a block device's `stat` file.
-const SECTOR_BYTES: u64 = 512;
-const WRITTEN_SECTORS_FIELD: usize = 6;
 
 /// Empty ext4 file systems on loop devices. Dropping the value deletes them.
 #[derive(Debug)]
@@ -44,19 +35,5 @@ impl MeasuredDisks {
 
     pub(crate) fn paths(&self) -> impl Iterator<Item = &Path> {
         self.disks.iter().map(Disk::path)
-    }
-
-    /// Syncs the file systems, and returns the bytes that their devices have received.
-    pub(crate) fn written_bytes(&self) -> anyhow::Result<u64> {
-        let mut sectors = 0;
-        for path in self.paths() {
-            syncfs(File::open(path)?)?;
-            let device = path.metadata()?.dev();
-            let file = format!("/sys/dev/block/{}:{}/stat", major(device), minor(device));
-            let stat = fs::read_to_string(&file).with_context(|| format!("cannot read {file}"))?;
-            let field = stat.split_whitespace().nth(WRITTEN_SECTORS_FIELD);
-            sectors += field.with_context(|| format!("{file} is too short"))?.parse::<u64>()?;
-        }
-        Ok(sectors * SECTOR_BYTES)
     }
 }

@@ -90,17 +90,6 @@ pub(in crate::chaos) async fn slow_election(ctx: &Ctx) -> anyhow::Result<()> {
     workload.check_all(&urls).await.map(drop)
 }
 
-/// Runs the scenario with its images in `dir`, and returns its timings.
-#[cfg(feature = "benchmarks")]
-pub(crate) async fn measure(dir: &std::path::Path) -> anyhow::Result<Vec<Takeover>> {
-    let mut takeovers = Vec::new();
-    for file_system in FileSystem::ALL {
-        let pool = Pool::create(tempfile::tempdir_in(dir)?, POOL_BYTES)?;
-        takeovers.extend(run_on(&Http::new()?, pool, file_system).await.context(file_system)?);
-    }
-    Ok(takeovers)
-}
-
 async fn run_on(
     http: &Http,
     mut pool: Pool,
