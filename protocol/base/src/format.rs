@@ -31,6 +31,13 @@ pub enum FormatError {
     Malformed { what: &'static str, detail: String },
 }
 
+impl FormatError {
+    #[must_use]
+    pub fn malformed(what: &'static str, detail: impl ToString) -> Self {
+        Self::Malformed { what, detail: detail.to_string() }
+    }
+}
+
 /// Encodes a value. `what` names it in errors.
 ///
 /// # Errors

@@ -8,10 +8,11 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::{Extension, Json};
 use node_peer::cluster::removal;
 use node_runtime::env::Env;
+use node_services::calls::GetStats;
 use node_services::meta::Freshness;
-use node_services::peers::fetch_stats;
 use protocol_api as api;
 use protocol_base::topology::Zone;
+use protocol_base::wire::Class;
 use protocol_base::{Fault, Kind, PeerId, WallTime};
 use protocol_metadata::metadata::accounts::token_file;
 use protocol_metadata::metadata::{
@@ -120,8 +121,9 @@ async fn check_may_store(api: &Api, member: &Member) -> Result<(), Fault> {
     let is_witness = if member.peer == node.peers().view().own() {
         Ok(node.peers().stats().details().witness)
     } else {
-        let report = fetch_stats(&node.objects().rpc, member.peer, DETAILS_TIMEOUT).await;
-        report.map(|report| report.is_some_and(|report| report.details.witness))
+        let report =
+            node.objects().rpc.call(member.peer, Class::Control, GetStats, DETAILS_TIMEOUT).await;
+        report.map(|report| report.details.witness)
     };
     // In other clusters, an offline member can be given capacity.
     let expects_witness = node.meta().read(Freshness::Local, query::allows_degraded_writes).await?;

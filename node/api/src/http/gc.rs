@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use node_peer::cluster::all_members;
+use node_services::calls::GetStats;
 use node_services::meta::Freshness;
-use node_services::peers::fetch_stats;
 use protocol_api::PeerDetails;
+use protocol_base::wire::Class;
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::lineage::{self, Hold};
 use protocol_metadata::metadata::{Actor, ControlOp, Member, Op, Source, query};
@@ -66,5 +67,13 @@ async fn details_of(api: &Api, member: &Member) -> Option<PeerDetails> {
     if !view.is_online(member.peer) {
         return None;
     }
-    Some(fetch_stats(&api.node.objects().rpc, member.peer, PEER_TIMEOUT).await.ok()??.details)
+    Some(
+        api.node
+            .objects()
+            .rpc
+            .call(member.peer, Class::Control, GetStats, PEER_TIMEOUT)
+            .await
+            .ok()?
+            .details,
+    )
 }

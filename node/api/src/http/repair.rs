@@ -6,8 +6,9 @@ use std::time::Duration;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::{Extension, Json};
+use node_services::calls::ResetDiskErrors;
 use protocol_api as api;
-use protocol_base::wire::{Class, PeerRequest};
+use protocol_base::wire::Class;
 use protocol_base::{Fault, Kind, PeerId};
 
 use crate::common::auth::Caller;
@@ -79,12 +80,7 @@ pub(super) async fn acknowledge(
     if peer == view.own() {
         objects.store.reset_disk_errors(&path)?;
     } else if view.peers().contains_key(&peer) {
-        let request = PeerRequest::ResetDiskErrors { path: path.into() }.into_wire();
-        let reply = objects.rpc.call(peer, Class::Control, request, PEER_TIMEOUT).await;
-        if reply.as_ref().is_err_and(|fault| fault.kind == Kind::Invalid) {
-            return Err(Failure::invalid("the peer runs an older version, which counts no errors"));
-        }
-        reply?;
+        objects.rpc.call(peer, Class::Control, ResetDiskErrors { path }, PEER_TIMEOUT).await?;
     } else {
         return Err(Fault::new(Kind::NotFound, format!("{peer} is not a member")).into());
     }

@@ -4,10 +4,11 @@ use futures::future::join_all;
 use node_drivers::env::real::RealEnv;
 use node_peer::node::Node;
 use node_runtime::env::{Disk, Env};
-use node_services::peers::fetch_stats;
+use node_services::calls::GetStats;
 use protocol_api as api;
 use protocol_base::WallTime;
 use protocol_base::limits::DISK_RESERVE_BYTES_MAX;
+use protocol_base::wire::Class;
 use tracing::{error, info, warn};
 
 use super::{INTERVAL, LOCAL_TIMEOUT, cluster, members, removal_reason};
@@ -54,9 +55,10 @@ async fn quorum_error(node: &Node<RealEnv>) -> Option<String> {
     let (view, has_leader) = (node.peers().view(), node.meta().check_quorum_contact().is_ok());
     if !has_leader {
         let others = view.peers().keys().filter(|it| **it != view.own() && view.is_online(**it));
-        let ask = |peer: &_| fetch_stats(&node.objects().rpc, *peer, LOCAL_TIMEOUT);
+        let ask =
+            |peer: &_| node.objects().rpc.call(*peer, Class::Control, GetStats, LOCAL_TIMEOUT);
         let reports = join_all(others.take(ASKED_MAX).map(ask)).await;
-        let details = reports.iter().flatten().flatten().map(|report| &report.details);
+        let details = reports.iter().flatten().map(|report| &report.details);
         members::show_newest_voters(node, &mut peers, details);
     }
     let reason = api::quorum_error(&peers, has_leader)?;

@@ -8,14 +8,15 @@ use futures::future::join_all;
 use node_drivers::env::real::RealEnv;
 use node_peer::node::Node;
 use node_runtime::env::Env;
+use node_services::calls::{GetRepairStatus, GetStats};
 use node_services::meta::Freshness;
-use node_services::peers::{View, fetch_stats};
+use node_services::peers::View;
 use protocol_api::doctor::FullDisks;
 use protocol_api::{
     Attendance, Capacity, ClassFacts, Health, LastSpace, Peer, PeerDetails, PeerStatus,
     RepairStatus, SafetyFacts, Status,
 };
-use protocol_base::wire::{Class, Reply, Request};
+use protocol_base::wire::Class;
 use protocol_base::{Fault, PeerId};
 use protocol_metadata::metadata::{Source, query};
 
@@ -179,31 +180,27 @@ async fn query_remote(node: &Node<RealEnv>, peer: PeerId) -> MemberResponse {
     let sent = env.now();
     let sent_ms = env.wall().as_unix_millis();
     let ((report, rtt), repair) = tokio::join!(
-        async { (fetch_stats(rpc, peer, PEER_TIMEOUT).await, env.now().since(sent)) },
-        rpc.call(peer, Class::Control, Request::RepairStatus, PEER_TIMEOUT),
+        async {
+            (rpc.call(peer, Class::Control, GetStats, PEER_TIMEOUT).await, env.now().since(sent))
+        },
+        rpc.call(peer, Class::Control, GetRepairStatus, PEER_TIMEOUT),
     );
-    let repair = match repair {
-        Ok(Reply::RepairStatus { body }) => RepairStatus::decode(&body).ok(),
-        Ok(_) | Err(_) => None,
-    };
+    let repair = repair.ok();
     let Ok(report) = report else {
         return MemberResponse {
             status: PeerStatus { repair, ..PeerStatus::default() },
             details: None,
         };
     };
-    let (stats, details) = report.map(|report| (report.stats, report.details)).unzip();
     let rtt_ms = u64::try_from(rtt.as_millis()).unwrap_or(u64::MAX);
     let midpoint_ms = sent_ms.saturating_add(rtt_ms / 2);
     let status = PeerStatus {
         reachable: true,
         rtt_ms: Some(rtt_ms),
-        clock_offset_ms: stats
-            .as_ref()
-            .and_then(|stats| stats.time_ms.checked_signed_diff(midpoint_ms)),
+        clock_offset_ms: report.stats.time_ms.checked_signed_diff(midpoint_ms),
         repair,
-        stats,
+        stats: Some(report.stats),
         ..PeerStatus::default()
     };
-    MemberResponse { status, details }
+    MemberResponse { status, details: Some(report.details) }
 }

@@ -7,9 +7,10 @@ use futures::future::join_all;
 use node_drivers::env::real::RealEnv;
 use node_peer::node::Node;
 use node_runtime::env::Env;
+use node_services::calls::GetStats;
 use node_services::meta::RaftMember;
-use node_services::peers::fetch_stats;
 use protocol_api::STARVED_LAG_MS;
+use protocol_base::wire::Class;
 use tracing::warn;
 
 use super::{INTERVAL, LOCAL_TIMEOUT};
@@ -51,7 +52,12 @@ async fn successor(node: &Node<RealEnv>, own_lag_ms: u64) -> Option<RaftMember> 
     let status = Some(node.meta().status()).filter(|status| status.is_leader)?;
     let voters = status.members.iter().filter(|it| it.is_voter && it.raft_id != status.raft_id);
     let reports = join_all(voters.map(async |voter| {
-        let report = fetch_stats(&node.objects().rpc, voter.peer, LOCAL_TIMEOUT).await.ok()??;
+        let report = node
+            .objects()
+            .rpc
+            .call(voter.peer, Class::Control, GetStats, LOCAL_TIMEOUT)
+            .await
+            .ok()?;
         // A peer that has just started has too few samples.
         let lag_ms =
             report.details.timer_lag_ms.filter(|_| report.stats.uptime_s > SAMPLES as u64)?;

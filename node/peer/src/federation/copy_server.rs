@@ -118,10 +118,8 @@ fn servable(env: &impl Env, catalogs: &Catalogs, cluster: ClusterId) -> Option<A
 pub(crate) async fn serve_member<E: Env>(
     context: &FederationContext<E>,
     catalogs: &Catalogs,
-    request: &[u8],
-) -> Result<Bytes, Fault> {
-    let request = CopyRequest::decode(request)
-        .map_err(|error| Fault::new(Kind::Invalid, error.to_string()))?;
+    request: CopyRequest,
+) -> Result<OverlayResponse, Fault> {
     let holding = catalogs.holding(request.cluster);
     // A peer that does not know yet that a head is only for friends would pass it on.
     if let Some(KnownHead { signed, is_public }) = &request.head
@@ -136,7 +134,7 @@ pub(crate) async fn serve_member<E: Env>(
     let digest = digests.partial.or(digests.complete);
     let response = respond_from(&context.env, digest.as_deref(), &request).await?;
     let missing = if is_coming { BUSY } else { OverlayResponse::NotFound };
-    response.unwrap_or(missing).encode().map_err(internal)
+    Ok(response.unwrap_or(missing))
 }
 
 /// Returns `None` if the copy with this digest lacks what is wanted.

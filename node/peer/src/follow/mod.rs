@@ -5,6 +5,7 @@
 //! metadata is durable: a new coordinator compares the folders again. Every commit is conditional,
 //! so two coordinators at once only waste work.
 
+mod calls;
 mod changes;
 mod compare;
 mod jobs;
@@ -18,29 +19,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bytes::Bytes;
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
 use node_services::work::Work;
-use protocol_base::format::{FormatError, decode, encode};
-use protocol_base::wire::{Class, PeerRequest, Reply};
+use protocol_base::wire::Class;
 use protocol_base::{ClusterId, Fault, Kind, PeerId};
 use protocol_federation::follow::Import;
 use protocol_metadata::metadata::Effect;
 use protocol_metadata::metadata::follows::query;
-use serde::de::DeserializeOwned;
 
 use crate::federation::{Catalogs, FederationContext};
-use crate::objects::replica::unexpected_reply;
 
+pub(crate) use calls::{GetFollowReports, GetImport};
 pub(crate) use report::Report;
 
 /// How often the coordinator looks for a changed follow, catalog or leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// Enough for the reports of all follows, each of which can quote several keys.
-const REPLY_BYTES_MAX: usize = 1 << 20;
-const REPLY_NAME: &str = "a response about followed folders";
 
 /// A handle to this peer's part in following folders. Clones share it.
 #[derive(Clone, Debug)]
@@ -128,47 +123,36 @@ impl<E: Env> Follows<E> {
     pub(crate) async fn reports(&self) -> Result<BTreeMap<u64, Report>, Fault> {
         let no_leader = || Fault::new(Kind::Unavailable, "the cluster has no leader");
         let leader = self.context.coordinator().ok_or_else(no_leader)?;
-        self.call(leader, None).await
+        if leader == self.context.peers.view().own() {
+            return self.serve_reports();
+        }
+        let rpc = &self.context.objects.rpc;
+        rpc.call(leader, Class::Control, GetFollowReports, REQUEST_TIMEOUT).await
     }
 
     /// Returns what a job must fetch and commit, unless the coordinator no longer wants it.
     async fn details(&self, coordinator: PeerId, id: u64) -> Result<Option<Import>, Fault> {
-        self.call(coordinator, Some(id)).await
-    }
-
-    /// Serves [`PeerRequest::FollowDetails`].
-    pub(crate) fn serve(&self, import: Option<u64>) -> Result<Bytes, Fault> {
-        if !self.catalogs.is_on() {
-            let detail =
-                "the leader's `federate` setting is off; turn it on for every storage peer";
-            return Err(Fault::new(Kind::Conflict, detail));
+        if coordinator == self.context.peers.view().own() {
+            return self.serve_import(id);
         }
-        let state = self.state();
-        let body = match import {
-            Some(id) => encode(REPLY_NAME, &state.imports.get(&id), REPLY_BYTES_MAX),
-            None => encode(REPLY_NAME, &state.reports, REPLY_BYTES_MAX),
-        };
-        body.map_err(format_fault)
+        let rpc = &self.context.objects.rpc;
+        rpc.call(coordinator, Class::Control, GetImport(id), REQUEST_TIMEOUT).await
     }
 
-    async fn call<T: DeserializeOwned>(
-        &self,
-        peer: PeerId,
-        import: Option<u64>,
-    ) -> Result<T, Fault> {
-        let body = if peer == self.context.peers.view().own() {
-            self.serve(import)?
-        } else {
-            let (rpc, request) = (&self.context.objects.rpc, PeerRequest::FollowDetails { import });
-            let reply =
-                rpc.call(peer, Class::Control, request.into_wire(), REQUEST_TIMEOUT).await?;
-            let Reply::Inventory { body } = reply else { return Err(unexpected_reply(peer)) };
-            body
-        };
-        decode(REPLY_NAME, &body, REPLY_BYTES_MAX).map_err(format_fault)
+    /// Serves [`GetFollowReports`].
+    pub(crate) fn serve_reports(&self) -> Result<BTreeMap<u64, Report>, Fault> {
+        self.check_federation()?;
+        Ok(self.state().reports.clone())
     }
-}
 
-fn format_fault(error: FormatError) -> Fault {
-    Fault::new(Kind::Internal, error.to_string())
+    /// Serves [`GetImport`].
+    pub(crate) fn serve_import(&self, id: u64) -> Result<Option<Import>, Fault> {
+        self.check_federation()?;
+        Ok(self.state().imports.get(&id).cloned())
+    }
+
+    fn check_federation(&self) -> Result<(), Fault> {
+        let detail = "the leader's `federate` setting is off; turn it on for every storage peer";
+        if self.catalogs.is_on() { Ok(()) } else { Err(Fault::new(Kind::Conflict, detail)) }
+    }
 }

@@ -9,9 +9,10 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use node_runtime::env::Env;
+use node_services::calls::GetOfflinePeer;
 use node_services::meta::Freshness;
 use node_services::peers::View;
-use protocol_base::wire::{Class, PeerRequest, Reply};
+use protocol_base::wire::Class;
 use protocol_base::{Fault, Kind, PeerId};
 use protocol_metadata::metadata::{Actor, Op, SettingOp, query};
 
@@ -109,10 +110,7 @@ async fn is_outage_confirmed<E: Env>(context: &ObjectContext<E>, peer: PeerId) -
 
 /// Returns the storage peer that `observer` considers offline.
 async fn ask_observer<E: Env>(context: &ObjectContext<E>, observer: PeerId) -> Option<PeerId> {
-    let request = PeerRequest::OfflinePeer.into_wire();
-    let reply = context.rpc.call(observer, Class::Control, request, REQUEST_TIMEOUT).await;
-    let Ok(Reply::Inventory { body }) = reply else { return None };
-    std::str::from_utf8(&body).ok()?.parse().ok()
+    context.rpc.call(observer, Class::Control, GetOfflinePeer, REQUEST_TIMEOUT).await.ok()?
 }
 
 /// Marks the peers that hold the only copy of an upload's blocks. The blocks must be durable

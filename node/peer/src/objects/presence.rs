@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use futures::stream::{self, StreamExt as _};
 use node_runtime::env::Env;
+use node_services::calls::{HasBlocks, Held};
 use node_services::meta::Freshness;
 use protocol_base::erasure::{Coding, StorageClass};
 use protocol_base::limits::{CLUSTER_PEERS_MAX, HAS_CIDS_MAX};
-use protocol_base::wire::{Class, Reply, Request};
+use protocol_base::wire::Class;
 use protocol_base::{Cid, Codec, Fault, Kind, PeerId};
 use protocol_metadata::metadata::{Member, Source, SourceError, query};
 
@@ -174,9 +175,8 @@ async fn held_by<E: Env>(
     let (held, awaited_bytes) = if peer == view.own() {
         context.env.within(PROBE_TIMEOUT, context.store.has_or_awaits(cids)).await?.ok()?
     } else if view.is_online(peer) {
-        let request = Request::HasBlocks { cids };
-        let reply = context.rpc.call(peer, Class::Control, request, PROBE_TIMEOUT).await;
-        let Ok(Reply::Held { held, bytes }) = reply else { return None };
+        let call = context.rpc.call(peer, Class::Control, HasBlocks(cids), PROBE_TIMEOUT);
+        let Held { held, bytes } = call.await.ok()?;
         (held, bytes)
     } else {
         return None;

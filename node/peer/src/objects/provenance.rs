@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use futures::future::{join_all, try_join_all};
 use node_runtime::env::Env;
+use node_services::calls::Referenced;
 use node_services::meta::Freshness;
 use protocol_base::dag::pb::Node;
 use protocol_base::erasure::{Coding, StorageClass};
@@ -17,11 +18,10 @@ use protocol_base::limits::{
     AUDIT_NODES_MAX, BLOCK_REQUEST_TIMEOUT, HAS_CIDS_MAX, READ_LINKS_MAX, REFERENCED_OWNERS_MAX,
 };
 use protocol_base::placement::Partition;
-use protocol_base::wire::{Class, Reply, Request};
+use protocol_base::wire::Class;
 use protocol_base::{Cid, Codec, Fault, Kind, OwnerId, PeerId};
 use protocol_metadata::metadata::{Actor, Source, UserName, query};
 
-use super::replica::unexpected_reply;
 use super::{ObjectContext, Root, block, coded, presence};
 
 /// Blocks that are read concurrently to learn their sizes.
@@ -304,10 +304,8 @@ pub(crate) async fn referenced<E: Env>(
     let held = if peer == context.peers.view().own() {
         context.store.referenced(cids.to_vec(), owners.to_vec()).await?
     } else {
-        let request = Request::Referenced { cids: cids.to_vec(), owners: owners.to_vec() };
-        let reply = context.rpc.call(peer, Class::Control, request, BLOCK_REQUEST_TIMEOUT).await?;
-        let Reply::Held { held, .. } = reply else { return Err(unexpected_reply(peer)) };
-        held
+        let call = Referenced { cids: cids.to_vec(), owners: owners.to_vec() };
+        context.rpc.call(peer, Class::Control, call, BLOCK_REQUEST_TIMEOUT).await?
     };
     Ok(cids.iter().zip(held).filter_map(|(cid, held)| held.then_some(*cid)).collect())
 }

@@ -9,9 +9,10 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use node_runtime::env::Env;
+use node_services::calls::{Release, Released};
 use node_services::meta::Freshness;
-use protocol_base::wire::{Class, Reply, Request};
-use protocol_base::{Fault, Kind, OwnerId, PeerId};
+use protocol_base::wire::Class;
+use protocol_base::{Fault, OwnerId, PeerId};
 use protocol_metadata::metadata::{UploadState, query};
 use tracing::debug;
 
@@ -79,19 +80,7 @@ async fn release_at<E: Env>(
         let (blocks, bytes) = context.store.release(owner).await?;
         return Ok(FreedBlocks { blocks, bytes });
     }
-    let request = Request::Release { owner };
-    match context.rpc.call(peer, Class::Control, request, RELEASE_TIMEOUT).await? {
-        Reply::Released { blocks, bytes } => Ok(FreedBlocks { blocks, bytes }),
-        Reply::Put(_)
-        | Reply::Held { .. }
-        | Reply::Block(_)
-        | Reply::Owners(_)
-        | Reply::Blocks(_)
-        | Reply::Stored(_)
-        | Reply::Meta { .. }
-        | Reply::Inventory { .. }
-        | Reply::RepairStatus { .. } => {
-            Err(Fault::new(Kind::Internal, format!("peer {peer} sent an unexpected response type")))
-        }
-    }
+    let call = context.rpc.call(peer, Class::Control, Release(owner), RELEASE_TIMEOUT);
+    let Released { blocks, bytes } = call.await?;
+    Ok(FreedBlocks { blocks, bytes })
 }

@@ -9,9 +9,10 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use node_runtime::cache::VerifiedBlock;
 use node_runtime::env::Env;
+use node_services::calls::{GetBlock, HasBlocks};
 use protocol_base::fault_injection::Bug;
 use protocol_base::limits::BLOCK_REQUEST_TIMEOUT;
-use protocol_base::wire::{Class, Reply, Request};
+use protocol_base::wire::Class;
 use protocol_base::{Cid, Fault, Kind, PeerId};
 use protocol_blocks::transfer::{Candidate, DownloadInput};
 
@@ -104,9 +105,7 @@ pub(crate) async fn has_each<E: Env>(
     if peer == context.peers.view().own() {
         return Ok(context.store.has(cids).await?);
     }
-    let call = context.rpc.call(peer, class, Request::HasBlocks { cids }, BLOCK_REQUEST_TIMEOUT);
-    let Reply::Held { held, .. } = call.await? else { return Err(unexpected_reply(peer)) };
-    Ok(held)
+    Ok(context.rpc.call(peer, class, HasBlocks(cids), BLOCK_REQUEST_TIMEOUT).await?.held)
 }
 
 /// Returns the first candidate to report that it has the block. Requests start in order, each with
@@ -141,26 +140,14 @@ async fn get<E: Env>(
     if peer == context.peers.view().own() {
         return context.store.get(stored).await.map_err(Fault::from);
     }
-    let request = Request::GetBlock { cid: stored };
-    match context
-        .rpc
-        .call_with(peer, Class::Bulk, request, BLOCK_REQUEST_TIMEOUT, is_urgent)
-        .await?
-    {
-        Reply::Block(bytes) => Ok(Some(bytes)),
-        Reply::Put(_)
-        | Reply::Held { .. }
-        | Reply::Released { .. }
-        | Reply::Owners(_)
-        | Reply::Blocks(_)
-        | Reply::Stored(_)
-        | Reply::Meta { .. }
-        | Reply::Inventory { .. }
-        | Reply::RepairStatus { .. } => Err(unexpected_reply(peer)),
-    }
+    let get = GetBlock(stored);
+    context.rpc.call_with(peer, Class::Bulk, get, BLOCK_REQUEST_TIMEOUT, is_urgent).await.map(Some)
 }
 
-/// Returns the error for a response of the wrong type.
-pub(crate) fn unexpected_reply(peer: PeerId) -> Fault {
-    Fault::new(Kind::Internal, format!("peer {peer} sent an unexpected response type"))
+/// Returns the error for a response that has the right type, but does not answer the request.
+pub(crate) fn mismatched_response(peer: PeerId) -> Fault {
+    Fault::new(
+        Kind::Internal,
+        format!("peer {peer} sent a response that does not match the request"),
+    )
 }

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use node_runtime::env::Env;
-use node_services::peers::fetch_stats;
+use node_services::calls::GetStats;
 use protocol_api::{FileHolder, FileHolders};
+use protocol_base::wire::Class;
 use protocol_base::{Cid, Fault, PeerId};
 use protocol_blocks::repair::ContentRoots;
 use protocol_blocks::transfer::Margin;
@@ -76,7 +77,12 @@ async fn machine_of<E: Env>(context: &ObjectContext<E>, peer: PeerId) -> String 
     let details = if peer == context.peers.view().own() {
         Some(context.peers.stats().details())
     } else {
-        fetch_stats(&context.rpc, peer, DETAILS_TIMEOUT).await.ok().flatten().map(|it| it.details)
+        context
+            .rpc
+            .call(peer, Class::Control, GetStats, DETAILS_TIMEOUT)
+            .await
+            .ok()
+            .map(|it| it.details)
     };
     details.and_then(|details| details.machine).unwrap_or_else(|| peer.to_string())
 }

@@ -2,6 +2,8 @@
 //!
 //! It contains no policy.
 
+mod extensions;
+
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use bytes::Bytes;
@@ -13,16 +15,14 @@ use node_services::peers::StatsSource;
 use node_services::store::Store;
 use node_services::work::Work;
 use protocol_base::membership::Counters;
-use protocol_base::wire::PeerRequest::{self, Basic};
-use protocol_base::wire::{Reply, Request};
+use protocol_base::wire::{BlockOutcome, ExtensionRequest, Reply, Request};
 use protocol_base::{Cid, Fault, Kind, PeerId};
-use protocol_federation::text::TEXT_MESSAGE_PREFIX;
 use tracing::warn;
 
-use crate::federation::{Catalogs, FederationContext, serve_member};
+use crate::federation::{Catalogs, FederationContext};
 use crate::follow::Follows;
+use crate::objects::ObjectContext;
 use crate::objects::coded::{distribute_fragments, measure_block};
-use crate::objects::{ObjectContext, offline_storage_peer};
 use crate::repair::{ConversionSpace, Heal, Scrub, repair_status};
 use crate::texts::Texts;
 use node_services::work::WorkQueue;
@@ -93,9 +93,24 @@ impl<E: Env> Handler for PeerHandler<E> {
     }
 
     async fn handle(&self, from: PeerId, request: Request) -> Result<Reply, Fault> {
+        if let Some(extension) = ExtensionRequest::of(&request) {
+            return Box::pin(self.serve_extension(extension)).await;
+        }
         let store = &self.store;
-        match PeerRequest::from_wire(request) {
-            Basic(Request::PutBlock { cid, owner, root, bytes }) => {
+        match request {
+            // No fragment is referenced as a root, so that flag marks `DistributeFragments` and `MeasureBlock`.
+            Request::PutBlock { cid, owner, root: true, bytes } if cid.is_fragment() => {
+                Box::pin(distribute_fragments(&self.joined()?.objects, cid, owner, bytes)).await?;
+                Ok(Reply::Put(BlockOutcome::Stored))
+            }
+            Request::Claim { cids, owner, root: true }
+                if let [key] = cids[..]
+                    && key.is_fragment() =>
+            {
+                let bytes = Box::pin(measure_block(&self.joined()?.objects, key, owner)).await?;
+                Ok(Reply::Held { held: vec![true], bytes: vec![bytes] })
+            }
+            Request::PutBlock { cid, owner, root, bytes } => {
                 // Verify before storing, because later uploads of the same content rely on this
                 // replica.
                 let is_intact = if cid.is_fragment() {
@@ -123,7 +138,7 @@ impl<E: Env> Handler for PeerHandler<E> {
                 }
                 Ok(Reply::Put(outcome))
             }
-            Basic(Request::Claim { cids, owner, root }) => {
+            Request::Claim { cids, owner, root } => {
                 let is_one_block = matches!(cids[..], [cid] if !cid.is_fragment());
                 let claimed = store.claim(cids, owner, root).await?;
                 // The sender of a large block claims it first.
@@ -134,74 +149,34 @@ impl<E: Env> Handler for PeerHandler<E> {
                 let bytes = claimed.into_iter().map(Option::unwrap_or_default).collect();
                 Ok(Reply::Held { held, bytes })
             }
-            Basic(Request::GetBlock { cid }) => {
+            Request::GetBlock { cid } => {
                 let found = store.get(cid).await?;
                 found.map(Reply::Block).ok_or_else(|| not_held(cid))
             }
-            Basic(Request::GetBlocks { cids }) => Ok(Reply::Blocks(store.get_batch(&cids).await?)),
-            Basic(Request::PutBlocks { blocks }) => {
-                Ok(Reply::Stored(store.put_batch(blocks).await))
-            }
-            Basic(Request::HasBlocks { cids }) => {
+            Request::GetBlocks { cids } => Ok(Reply::Blocks(store.get_batch(&cids).await?)),
+            Request::PutBlocks { blocks } => Ok(Reply::Stored(store.put_batch(blocks).await)),
+            Request::HasBlocks { cids } => {
                 let (held, bytes) = store.has_or_awaits(cids).await?;
                 Ok(Reply::Held { held, bytes })
             }
-            Basic(Request::Referenced { cids, owners }) => {
+            Request::Referenced { cids, owners } => {
                 Ok(Reply::Held { held: store.referenced(cids, owners).await?, bytes: Vec::new() })
             }
-            Basic(Request::Release { owner }) => {
+            Request::Release { owner } => {
                 let (blocks, bytes) = store.release(owner).await?;
                 Ok(Reply::Released { blocks, bytes })
             }
-            Basic(Request::Owners { cid }) => Ok(Reply::Owners(store.owners(cid).await?)),
-            Basic(Request::Inventory { body }) => {
+            Request::Owners { cid } => Ok(Reply::Owners(store.owners(cid).await?)),
+            Request::Inventory { body } => {
                 Ok(Reply::Inventory { body: self.heal.handle_request(from, body).await? })
             }
-            Basic(Request::RepairStatus) => {
+            Request::RepairStatus => {
                 let status = repair_status(&self.heal, &self.scrub, &self.work).await?;
                 let body = status.encode();
                 let body = body.map_err(|error| Fault::new(Kind::Internal, error.to_string()))?;
                 Ok(Reply::RepairStatus { body })
             }
-            Basic(Request::Meta { body }) => {
-                Ok(Reply::Meta { body: self.meta.serve(from, body).await? })
-            }
-            PeerRequest::Stats => self.stats.serve().await,
-            PeerRequest::TestAlert { receiver } => self.stats.test_alert(receiver).await,
-            PeerRequest::ResetDiskErrors { path } => {
-                store.reset_disk_errors(&String::from_utf8_lossy(&path))?;
-                Ok(Reply::Inventory { body: Vec::new().into() })
-            }
-            PeerRequest::ConversionSpace => Box::pin(self.conversion_space.serve(store)).await,
-            PeerRequest::OfflinePeer => {
-                let view = self.joined.get().map(|joined| joined.objects.peers.view());
-                let offline = view.and_then(|view| offline_storage_peer(&view));
-                let text = offline.map(|peer| peer.to_string()).unwrap_or_default();
-                Ok(Reply::Inventory { body: text.into() })
-            }
-            PeerRequest::Text { body } if !body.starts_with(TEXT_MESSAGE_PREFIX) => {
-                Err(Fault::new(Kind::Invalid, "this peer has another version of the extractor"))
-            }
-            PeerRequest::Text { body } => Box::pin(self.joined()?.texts.serve(&body)).await,
-            PeerRequest::FollowDetails { import } => {
-                Ok(Reply::Inventory { body: self.joined()?.follows.serve(import)? })
-            }
-            PeerRequest::Catalog { request } => {
-                let Joined { federation, catalogs, .. } = self.joined()?;
-                let body = Box::pin(serve_member(federation, catalogs, &request)).await?;
-                Ok(Reply::Inventory { body })
-            }
-            PeerRequest::Extent { key } => {
-                let body = store.extent_of(key).await?.encode();
-                let body = body.map_err(|error| Fault::new(Kind::Internal, error.to_string()))?;
-                Ok(Reply::Inventory { body })
-            }
-            PeerRequest::DistributeFragments { key, owner, block } => {
-                Box::pin(distribute_fragments(&self.joined()?.objects, key, owner, block)).await
-            }
-            PeerRequest::MeasureBlock { key, owner } => {
-                Box::pin(measure_block(&self.joined()?.objects, key, owner)).await
-            }
+            Request::Meta { body } => Ok(Reply::Meta { body: self.meta.serve(from, body).await? }),
         }
     }
 }
@@ -212,12 +187,6 @@ fn not_held(cid: Cid) -> Fault {
 
 #[cfg(test)]
 mod tests {
-    use protocol_base::wire::{PeerRequest, Request};
-    use protocol_base::{Cid, Codec};
-    use protocol_blocks::repair::InventoryRequest;
-    use protocol_blocks::work::Message;
-    use protocol_federation::text::TextCall;
-
     use super::WorkQueue::{self, Import, Repair, TextExtraction};
 
     #[test]
@@ -225,29 +194,5 @@ mod tests {
         let prefixes: [&[u8]; 3] = [&[], &[1, 131, 1], &[1, 132, 1]];
         assert_eq!([Repair, TextExtraction, Import].map(WorkQueue::prefix), prefixes);
         assert_eq!(prefixes.map(WorkQueue::of), [Repair, TextExtraction, Import]);
-    }
-
-    #[test]
-    fn requests_keep_their_wire_form_and_collide_with_no_other_message() {
-        let text = TextCall::Tools.encode().unwrap();
-        assert!(Message::decode(&text).is_err());
-        let key = Cid::from_digest(Codec::Raw, [7; 32]);
-        for (request, body) in [
-            (PeerRequest::Stats, vec![1, 128]),
-            (PeerRequest::ConversionSpace, vec![1, 129]),
-            (PeerRequest::OfflinePeer, vec![1, 130]),
-            (PeerRequest::Text { body: text }, vec![1, 131, 1, 1, 0]),
-            (PeerRequest::FollowDetails { import: None }, vec![1, 142]),
-            (PeerRequest::ResetDiskErrors { path: "/a".into() }, vec![1, 136, b'/', b'a']),
-            (PeerRequest::Catalog { request: "a".into() }, vec![1, 144, b'a']),
-            (PeerRequest::FollowDetails { import: Some(2) }, vec![1, 142, 0, 0, 0, 0, 0, 0, 0, 2]),
-            (PeerRequest::TestAlert { receiver: 2 }, vec![1, 135, 0, 0, 0, 0, 0, 0, 0, 2]),
-            (PeerRequest::Extent { key }, [&[1, 134][..], &[7; 32], &[key.form_byte()]].concat()),
-        ] {
-            assert!(InventoryRequest::decode(&body).is_err());
-            let wire = Request::Inventory { body: body.into() };
-            assert_eq!(request.clone().into_wire(), wire);
-            assert_eq!(PeerRequest::from_wire(wire), request);
-        }
     }
 }

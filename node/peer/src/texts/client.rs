@@ -6,14 +6,14 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use node_runtime::env::Env;
+use node_services::calls::ExchangeTexts;
 use protocol_base::format::Blob;
-use protocol_base::wire::{Class, PeerRequest, Reply};
+use protocol_base::wire::Class;
 use protocol_base::{Cid, Fault, Kind, PeerId};
 use protocol_federation::text::{REQUEST_ROOTS_MAX, StoredText, TextCall, TextReply, TextRequest};
 use tracing::debug;
 
 use super::{Texts, format_fault, lock, roots_of};
-use crate::objects::replica::unexpected_reply;
 
 /// Timeout of a request, which moves about as much as a block.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -133,9 +133,6 @@ impl<E: Env> Texts<E> {
 
     pub(super) async fn call(&self, peer: PeerId, call: TextCall) -> Result<TextReply, Fault> {
         let class = if call == TextCall::Tools { Class::Control } else { Class::Background };
-        let request = PeerRequest::Text { body: call.encode().map_err(format_fault)? }.into_wire();
-        let reply = self.context().rpc.call(peer, class, request, TIMEOUT).await?;
-        let Reply::Inventory { body } = reply else { return Err(unexpected_reply(peer)) };
-        TextReply::decode(&body).map_err(format_fault)
+        self.context().rpc.call(peer, class, ExchangeTexts(call), TIMEOUT).await
     }
 }

@@ -4,12 +4,11 @@ use bytes::Bytes;
 use node_runtime::env::Env;
 use protocol_base::format::Blob;
 use protocol_base::limits::TEXT_STORED_BYTES_MAX;
-use protocol_base::wire::Reply;
 use protocol_base::{Fault, Kind, PeerId};
 use protocol_federation::text::{TextCall, TextReply, TextRequest};
 
 use super::cache::satisfies;
-use super::{Texts, format_fault, roots_of};
+use super::{Texts, roots_of};
 
 impl<E: Env> Texts<E> {
     /// Passes a message to the extraction queue. Without a queue it is lost, which the protocol tolerates.
@@ -19,10 +18,9 @@ impl<E: Env> Texts<E> {
         }
     }
 
-    /// Serves an encoded [`TextCall`].
-    pub(crate) async fn serve(&self, body: &[u8]) -> Result<Reply, Fault> {
+    pub(crate) async fn serve(&self, call: TextCall) -> Result<TextReply, Fault> {
         let mut is_obtaining = false;
-        let wanted = match TextCall::decode(body).map_err(format_fault)? {
+        let wanted = match call {
             TextCall::Tools => Vec::new(),
             TextCall::Fetch { wanted } => wanted,
             TextCall::Obtain { wanted, is_recent } => {
@@ -44,8 +42,7 @@ impl<E: Env> Texts<E> {
             }
         };
         let reply = self.reply_with(&wanted).await?;
-        let reply = TextReply { has_more: reply.has_more || is_obtaining, ..reply };
-        Ok(Reply::Inventory { body: reply.encode().map_err(format_fault)? })
+        Ok(TextReply { has_more: reply.has_more || is_obtaining, ..reply })
     }
 
     /// Returns a response with as many of the wanted texts as are cached and fit.

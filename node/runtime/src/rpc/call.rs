@@ -10,7 +10,7 @@ use protocol_base::limits::{
     BLOCK_REQUEST_TIMEOUT, CREDIT_BYTES, FRAME_BODY_BYTES_MAX, REQUESTS_IN_FLIGHT_MAX,
 };
 use protocol_base::timeouts::{QUEUED_REQUEST_TIMEOUT, TimeoutPreset, transfer_time};
-use protocol_base::wire::{Class, Message, Reply, Request};
+use protocol_base::wire::{Call, Class, Message, Reply, Request};
 use protocol_base::{Fault, Instant, Kind, PeerId};
 use tokio::sync::{Semaphore, oneshot};
 
@@ -198,20 +198,33 @@ impl<E: Env> Rpc<E> {
     /// ignored.
     ///
     /// # Errors
-    /// The peer's error, or [`Kind::Unavailable`] if it is unreachable or times out.
-    pub async fn call(
+    /// The peer's error, [`Kind::Unavailable`] if it is unreachable or times out, or [`Kind::Internal`]
+    /// if its response is invalid.
+    pub async fn call<C: Call>(
         &self,
         to: PeerId,
         class: Class,
-        request: Request,
+        call: C,
         timeout: Duration,
-    ) -> Result<Reply, Fault> {
-        self.call_with(to, class, request, timeout, false).await
+    ) -> Result<C::Response, Fault> {
+        self.call_with(to, class, call, timeout, false).await
     }
 
     /// Like [`Self::call`]. On a slow link, an urgent request overtakes the block transfers that have
     /// not been sent yet.
-    pub async fn call_with(
+    pub async fn call_with<C: Call>(
+        &self,
+        to: PeerId,
+        class: Class,
+        call: C,
+        timeout: Duration,
+        is_urgent: bool,
+    ) -> Result<C::Response, Fault> {
+        let request = encode(call)?;
+        decode::<C>(to, self.exchange(to, class, request, timeout, is_urgent).await?)
+    }
+
+    async fn exchange(
         &self,
         to: PeerId,
         class: Class,
@@ -249,18 +262,19 @@ impl<E: Env> Rpc<E> {
 
     /// Like [`Self::call`], for a link that may be slow under any preset. The timeout restarts
     /// whenever the peer responds to another request of the class.
-    pub async fn call_queued(
+    pub async fn call_queued<C: Call>(
         &self,
         to: PeerId,
         class: Class,
-        request: Request,
+        call: C,
         timeout: Duration,
-    ) -> Result<Reply, Fault> {
+    ) -> Result<C::Response, Fault> {
         if self.timeouts() == TimeoutPreset::Wan {
-            return self.call(to, class, request, timeout).await;
+            return self.call(to, class, call, timeout).await;
         }
-        let exchange = self.call_without_deadline(to, class, request, timeout);
-        self.unless_stalled(to, class, timeout, QUEUED_REQUEST_TIMEOUT, exchange).await?
+        let exchange = self.call_without_deadline(to, class, encode(call)?, timeout);
+        let reply = self.unless_stalled(to, class, timeout, QUEUED_REQUEST_TIMEOUT, exchange);
+        decode::<C>(to, reply.await??)
     }
 
     /// On a slow link a request can wait minutes behind earlier blocks. Its timeout therefore grows
@@ -367,9 +381,7 @@ impl<E: Env> Rpc<E> {
         let _pending = PendingRequestGuard { shared: &self.shared, key };
 
         let message = Message::Request { id: key.2, patience: timeout, request };
-        let frame = message.encode().map_err(|error| {
-            Fault::new(Kind::Internal, format!("cannot encode a request: {error}"))
-        })?;
+        let frame = message.encode().map_err(encoding_fault)?;
         self.env
             .net()
             .send(to, class, frame)
@@ -425,6 +437,20 @@ impl<E: Env> Rpc<E> {
             pending.remove(&key);
         }
     }
+}
+
+fn encode(call: impl Call) -> Result<Request, Fault> {
+    call.into_request().map_err(encoding_fault)
+}
+
+fn encoding_fault(error: impl std::error::Error) -> Fault {
+    Fault::new(Kind::Internal, format!("cannot encode a request: {error}"))
+}
+
+fn decode<C: Call>(from: PeerId, reply: Reply) -> Result<C::Response, Fault> {
+    C::response(reply).map_err(|error| {
+        Fault::new(Kind::Internal, format!("peer {from} sent an invalid response: {error}"))
+    })
 }
 
 /// Returns the credit that a request uses: an estimate of its size plus that of its response.

@@ -23,14 +23,13 @@ use openraft::raft::{
 };
 use protocol_base::fault_injection::Bug;
 use protocol_base::format::Blob;
-use protocol_base::format::FormatError;
 use protocol_base::limits::DISK_VIEWS_MAX;
 use protocol_base::timeouts::transfer_time;
-use protocol_base::wire::{Class, Reply, Request};
+use protocol_base::wire::Class;
 use protocol_base::{Fault, Kind, PeerId};
 use protocol_metadata::raft::{
     self, Appended, BatchSize, Identity, RaftEnvelope, RaftRequest, RaftResponse, Voted,
-    is_snapshot_overdue, open, seal,
+    is_snapshot_overdue,
 };
 use tokio::sync::Semaphore;
 
@@ -44,6 +43,7 @@ use super::retention::LogRetention;
 use super::rollback::RollbackCheck;
 use super::snapshot::{Contents, Pages};
 use super::types::{Entry, Payload, RaftNode, Snapshot, Types, Vote};
+use crate::calls::RaftCall;
 
 /// Timeout for replicating entries and syncing them, before the allowance for their size.
 const APPEND_TIMEOUT: Duration = Duration::from_millis(800);
@@ -95,28 +95,12 @@ impl<E: Env> RaftTransport<E> {
         timeout: Duration,
     ) -> Result<RaftResponse, Fault> {
         let Identity { raft_id: from, cluster } = self.identity;
-        let internal = |error: FormatError| {
-            Fault::new(Kind::Internal, format!("invalid Raft message: {error}"))
-        };
-        let body = seal("Raft request", &RaftEnvelope { cluster, from, to, request: ask })
-            .map_err(internal)?;
-        let timeout = self.stretched(timeout).saturating_add(transfer_time(body.len() as u64));
-        let request = Request::Meta { body };
-        match self.rpc.call(peer, Class::Control, request, timeout).await? {
-            Reply::Meta { body } => open("Raft response", &body).map_err(internal),
-            Reply::Put(_)
-            | Reply::Held { .. }
-            | Reply::Block(_)
-            | Reply::Released { .. }
-            | Reply::Owners(_)
-            | Reply::Blocks(_)
-            | Reply::Stored(_)
-            | Reply::Inventory { .. }
-            | Reply::RepairStatus { .. } => Err(Fault::new(
-                Kind::Internal,
-                format!("peer {peer} sent a response that does not match the request"),
-            )),
-        }
+        let call =
+            RaftCall::new(&RaftEnvelope { cluster, from, to, request: ask }).map_err(|error| {
+                Fault::new(Kind::Internal, format!("invalid Raft message: {error}"))
+            })?;
+        let timeout = self.stretched(timeout).saturating_add(transfer_time(call.bytes()));
+        self.rpc.call(peer, Class::Control, call, timeout).await
     }
 }
 

@@ -16,5 +16,4 @@ pub use handle::{Peers, PeersSettings};
 pub use placements::Placements;
 pub use roster::Roster;
 pub use stats::StatsSource;
-pub use stats::fetch_stats;
 pub use view::View;

@@ -1,16 +1,12 @@
-//! Sends and serves the requests that a member's monitor answers: for statistics, and for a test alert.
-//!
-//! The response is JSON, so fields can be added.
+//! Serves the requests that a member's monitor answers: for statistics, and for a test alert.
 
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
-use std::time::Duration;
 
-use node_runtime::env::Env;
-use node_runtime::rpc::Rpc;
 use protocol_api::{PeerDetails, PeerReport};
-use protocol_base::wire::{Class, PeerRequest, Reply};
-use protocol_base::{Fault, Kind, PeerId};
+use protocol_base::{Fault, Kind};
 use tokio::sync::{mpsc, oneshot};
+
+use crate::calls::AlertOutcome;
 
 /// Requests that may be queued. Further ones wait, bounded by RPC admission.
 const QUEUED_MAX: usize = 64;
@@ -18,8 +14,8 @@ const QUEUED_MAX: usize = 64;
 /// A pending request for this peer's statistics.
 pub(crate) type StatsRequest = oneshot::Sender<PeerReport>;
 
-/// The id of a receiver of alerts, and the channel for the encoded result of testing it.
-pub(crate) type AlertTestRequest = (u64, oneshot::Sender<Vec<u8>>);
+/// The id of a receiver of alerts, and the channel for the result of testing it.
+pub(crate) type AlertTestRequest = (u64, oneshot::Sender<AlertOutcome>);
 
 /// Connects the RPC handler to the task that measures this peer. Simulated peers have no such task.
 #[derive(Clone, Debug, Default)]
@@ -53,15 +49,15 @@ impl StatsSource {
         self.alert_tests.set(sender).ok().map(|()| receiver)
     }
 
-    /// Serves [`PeerRequest::TestAlert`].
+    /// Serves [`TestAlert`](crate::calls::TestAlert).
     ///
     /// # Errors
     /// [`Kind::Unavailable`] while this peer is starting or stopping.
-    pub async fn test_alert(&self, receiver: u64) -> Result<Reply, Fault> {
+    pub async fn test_alert(&self, receiver: u64) -> Result<AlertOutcome, Fault> {
         let (request, response) = oneshot::channel();
         let tests = self.alert_tests.get().ok_or_else(not_running)?;
         tests.send((receiver, request)).await.map_err(|_| not_running())?;
-        Ok(Reply::Inventory { body: response.await.map_err(|_| not_running())?.into() })
+        response.await.map_err(|_| not_running())
     }
 
     /// Returns this peer's statistics, unless it is starting or stopping.
@@ -71,32 +67,15 @@ impl StatsSource {
         response.await.ok()
     }
 
-    /// Serves [`PeerRequest::Stats`].
+    /// Serves [`GetStats`](crate::calls::GetStats).
     ///
     /// # Errors
     /// [`Kind::Unavailable`] while this peer is starting or stopping.
-    pub async fn serve(&self) -> Result<Reply, Fault> {
-        let json = self.local().await.and_then(|stats| serde_json::to_vec(&stats).ok());
-        json.map(|json| Reply::Inventory { body: json.into() }).ok_or_else(not_running)
+    pub async fn serve(&self) -> Result<PeerReport, Fault> {
+        self.local().await.ok_or_else(not_running)
     }
 }
 
 fn not_running() -> Fault {
     Fault::new(Kind::Unavailable, "this peer is starting or stopping")
-}
-
-/// Fetches another member's statistics. Returns `None` if its version has none.
-///
-/// # Errors
-/// The member does not respond.
-pub async fn fetch_stats<E: Env>(
-    rpc: &Rpc<E>,
-    peer: PeerId,
-    timeout: Duration,
-) -> Result<Option<PeerReport>, Fault> {
-    match rpc.call(peer, Class::Control, PeerRequest::Stats.into_wire(), timeout).await {
-        Ok(Reply::Inventory { body }) => Ok(serde_json::from_slice(&body).ok()),
-        Err(fault) if fault.kind != Kind::Invalid => Err(fault),
-        Ok(_) | Err(_) => Ok(None),
-    }
 }

@@ -1,6 +1,6 @@
 //! Names a peer's work queues. They share one message class, so a prefix tells their messages apart.
 
-use protocol_federation::text::TEXT_MESSAGE_PREFIX;
+use protocol_federation::text::EXTRACTOR_VERSION;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WorkQueue {
@@ -14,7 +14,7 @@ impl WorkQueue {
     pub fn prefix(self) -> &'static [u8] {
         match self {
             Self::Repair => &[],
-            Self::TextExtraction => TEXT_MESSAGE_PREFIX,
+            Self::TextExtraction => &[1, 131, EXTRACTOR_VERSION],
             Self::Import => &[1, 132, 1],
         }
     }

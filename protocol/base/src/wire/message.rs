@@ -88,7 +88,7 @@ pub enum Request {
         /// The encoded message, sent as the frame's body.
         body: Bytes,
     },
-    /// An inventory comparison request.
+    /// An inventory comparison request, or an [`Extension`](super::Extension).
     Inventory {
         /// An encoded `protocol_blocks::repair::InventoryRequest`, sent as the frame's body.
         body: Bytes,

@@ -4,17 +4,17 @@
 //! panic.
 
 mod batch;
+mod call;
 mod class;
 mod encoding;
 mod frame;
 mod message;
-mod peer_request;
 mod schema;
 
 pub use batch::OwnedBlock;
+pub use call::{Call, Extension, ExtensionRequest, Metered, mismatched_reply};
 pub use class::{Class, protocol_name};
 pub use frame::{Frame, FrameError, FrameHeader, VERSION};
 pub use message::{
     BlockOutcome, GossipEntry, GossipState, Message, Notice, Reply, Request, WireError, is_address,
 };
-pub use peer_request::PeerRequest;

@@ -1,7 +1,4 @@
 //! The requests by which the members of a cluster exchange texts.
-//!
-//! They travel as inventory requests of a reserved kind. A peer that predates them, or that has
-//! another extractor version, replies `invalid`.
 
 use bytes::Bytes;
 use protocol_base::Cid;
@@ -11,13 +8,11 @@ use serde::{Deserialize, Serialize};
 
 use super::{EXTRACTOR_VERSION, Tools};
 
-/// Starts the body of every request and job queue message about texts: inventory format 1, kind 131.
-pub const TEXT_MESSAGE_PREFIX: &[u8] = &[1, 131, EXTRACTOR_VERSION];
-
 /// The most files in one request.
 pub const REQUEST_ROOTS_MAX: usize = 256;
 
-const BYTES_MAX: usize = FRAME_BODY_BYTES_MAX as usize - TEXT_MESSAGE_PREFIX.len();
+/// Leaves room for the kind of the request and the extractor's version.
+const BYTES_MAX: usize = FRAME_BODY_BYTES_MAX as usize - 3;
 
 /// A file whose text a peer wants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,18 +43,19 @@ impl TextCall {
     /// # Errors
     /// [`FormatError::TooLong`] if the request does not fit in a frame.
     pub fn encode(&self) -> Result<Bytes, FormatError> {
-        Ok([TEXT_MESSAGE_PREFIX, &encode("text request", self, BYTES_MAX)?[..]].concat().into())
+        Ok([&[EXTRACTOR_VERSION], &encode("text request", self, BYTES_MAX)?[..]].concat().into())
     }
 
     pub fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
         let what = "text request";
-        let malformed = |detail: &str| FormatError::Malformed { what, detail: detail.to_owned() };
-        let body = bytes.strip_prefix(TEXT_MESSAGE_PREFIX);
-        let call: Self = decode(what, body.ok_or_else(|| malformed("unknown kind"))?, BYTES_MAX)?;
+        let [EXTRACTOR_VERSION, body @ ..] = bytes else {
+            return Err(FormatError::malformed(what, "it is for another version of the extractor"));
+        };
+        let call: Self = decode(what, body, BYTES_MAX)?;
         if let Self::Fetch { wanted } | Self::Obtain { wanted, .. } | Self::Retry { wanted } = &call
             && wanted.len() > REQUEST_ROOTS_MAX
         {
-            return Err(malformed("it names too many files"));
+            return Err(FormatError::malformed(what, "it names too many files"));
         }
         Ok(call)
     }
@@ -111,8 +107,9 @@ mod tests {
         ];
         for (call, body) in calls {
             let golden = [vec![1, 131, 1, 1], body].concat();
-            assert_eq!(call.encode().unwrap(), golden);
-            assert_eq!(TextCall::decode(&golden), Ok(call));
+            // `Extension` adds the first two bytes.
+            assert_eq!(call.encode().unwrap(), golden[2..]);
+            assert_eq!(TextCall::decode(&golden[2..]), Ok(call));
         }
         let reply = TextReply { tools: Some(Tools::OCR), texts: vec![text], has_more: false };
         let golden = b"\x01\x01\x02\x01\x01x\0";
@@ -124,6 +121,6 @@ mod tests {
     fn oversized_requests_and_other_extractor_versions_are_rejected() {
         let call = TextCall::Fetch { wanted: vec![REQUEST; REQUEST_ROOTS_MAX + 1] };
         assert!(TextCall::decode(&call.encode().unwrap()).is_err());
-        assert!(TextCall::decode(&[1, 131, EXTRACTOR_VERSION + 1, 1, 0]).is_err());
+        assert!(TextCall::decode(&[EXTRACTOR_VERSION + 1, 1, 0]).is_err());
     }
 }

@@ -16,7 +16,7 @@ pub(crate) use candidate::TYPESCRIPT_BYTES_MAX;
 pub use extraction::{
     EXTRACTOR_VERSION, Extraction, PAGE_BREAK, SkipReason, Text, TextState, Tools,
 };
-pub use message::{REQUEST_ROOTS_MAX, TEXT_MESSAGE_PREFIX, TextCall, TextReply, TextRequest};
+pub use message::{REQUEST_ROOTS_MAX, TextCall, TextReply, TextRequest};
 pub use revision::tools_to_reread;
 pub use snippet::Snippet;
 pub use stored::{StoredText, TextHeader};

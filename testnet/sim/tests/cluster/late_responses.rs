@@ -6,8 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use node_runtime::env::{Env as _, Membership, Net as _, NetEvent};
 use node_runtime::rpc::{Handler, Rpc, RpcMetrics, dispatch};
+use node_services::calls::GetBlock;
 use protocol_base::wire::{Class, Frame, Message, Reply, Request};
-use protocol_base::{ClusterId, Fault, Kind, PeerId};
+use protocol_base::{Cid, ClusterId, Codec, Fault, Kind, PeerId};
 use testnet_sim::{CrashKind, Machine, SimEnv, World};
 use tokio::sync::mpsc;
 
@@ -23,11 +24,11 @@ impl Handler for Echo {
     fn work(&self, _: PeerId, _: Bytes) {}
 
     async fn handle(&self, _: PeerId, request: Request) -> Result<Reply, Fault> {
-        let Request::Meta { body } = request else {
+        let Request::GetBlock { cid } = request else {
             return Err(Fault::new(Kind::Internal, "unexpected request type"));
         };
         self.0.sleep_until(self.0.now().after(RESPONSE_DELAY)).await;
-        Ok(Reply::Meta { body })
+        Ok(Reply::Block(cid.digest().to_vec().into()))
     }
 }
 
@@ -52,9 +53,9 @@ async fn boot(machine: &Machine, other: &Machine) -> Rpc<SimEnv> {
     rpc
 }
 
-async fn call(rpc: &Rpc<SimEnv>, peer: PeerId, body: &'static [u8]) -> Result<Reply, Fault> {
-    let request = Request::Meta { body: Bytes::from_static(body) };
-    rpc.call(peer, Class::Control, request, TIMEOUT).await
+async fn call(rpc: &Rpc<SimEnv>, peer: PeerId, number: u8) -> Result<Bytes, Fault> {
+    let get = GetBlock(Cid::from_digest(Codec::Raw, [number; 32]));
+    rpc.call(peer, Class::Control, get, TIMEOUT).await
 }
 
 async fn restart_between_requests(world: World) {
@@ -62,12 +63,12 @@ async fn restart_between_requests(world: World) {
     let _server = boot(&server, &client).await;
     let rpc = boot(&client, &server).await;
     let peer = server.peer();
-    world.spawn(async move { drop(call(&rpc, peer, b"before").await) });
+    world.spawn(async move { drop(call(&rpc, peer, 1).await) });
     world.clock().sleep(RESPONSE_DELAY / 4).await;
     client.crash(CrashKind::Process);
     let rpc = boot(&client, &server).await;
-    let response = call(&rpc, peer, b"after").await.unwrap();
-    assert_eq!(response, Reply::Meta { body: Bytes::from_static(b"after") });
+    let response = call(&rpc, peer, 2).await.unwrap();
+    assert_eq!(response, [2; 32][..]);
 }
 
 #[test]

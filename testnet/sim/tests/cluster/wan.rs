@@ -7,11 +7,12 @@ use bytes::Bytes;
 use futures::future::select;
 use node_peer::Node;
 use node_peer::objects::Root;
+use node_services::calls::{HasBlocks, PutBlock};
 use protocol_base::dag::ByteRange;
 use protocol_base::limits::BLOCK_REQUEST_TIMEOUT;
 use protocol_base::timeouts::TimeoutPreset;
 use protocol_base::topology::ReplicaCount;
-use protocol_base::wire::{Class, Request};
+use protocol_base::wire::Class;
 use protocol_base::{Cid, Codec, OwnerId};
 use protocol_metadata::metadata::{Actor, ControlOp, Op};
 use testnet_sim::scenario::cluster::Cluster;
@@ -100,17 +101,18 @@ fn cancelled_transfers_build_no_queue_ahead_of_a_small_request() {
         let nodes = slow_down(cluster, TimeoutPreset::Wan).await;
         let (rpc, clock) = (&nodes[0].objects().rpc, cluster.world.clock());
         let peer = cluster.hosts()[1].machine.peer();
-        let call = |request| rpc.call(peer, Class::Bulk, request, BLOCK_REQUEST_TIMEOUT);
         let bytes = Bytes::from(vec![7; 1 << 20]);
         let cid = Cid::of(Codec::Raw, &bytes);
         // Each block occupies the link for over eight seconds.
         for _ in 0..12 {
             let (owner, bytes) = (OwnerId::REPAIR, bytes.clone());
-            let put = pin!(call(Request::PutBlock { cid, owner, root: false, bytes }));
+            let put = PutBlock { cid, owner, bytes };
+            let put = pin!(rpc.call(peer, Class::Bulk, put, BLOCK_REQUEST_TIMEOUT));
             drop(select(put, pin!(clock.sleep(Duration::from_secs(1)))).await);
         }
         let started = clock.nanos();
-        call(Request::HasBlocks { cids: vec![cid] }).await.expect("the peer responds");
+        let has = rpc.call(peer, Class::Bulk, HasBlocks(vec![cid]), BLOCK_REQUEST_TIMEOUT);
+        has.await.expect("the peer responds");
         let waited = Duration::from_nanos(clock.nanos() - started);
         assert!(waited < Duration::from_secs(15), "a small request waited {waited:?}");
     });

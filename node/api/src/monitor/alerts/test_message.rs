@@ -6,10 +6,11 @@ use futures::future::join_all;
 use node_drivers::env::real::RealEnv;
 use node_peer::node::Node;
 use node_runtime::env::Env;
+use node_services::calls::{AlertOutcome, TestAlert};
 use protocol_api::alerts::{AlertTest, Message, Sent};
 use protocol_api::doctor::text::name;
 use protocol_api::{PeerStatus, Status};
-use protocol_base::wire::{Class, PeerRequest, Reply};
+use protocol_base::wire::Class;
 use protocol_base::{Fault, Kind, PeerId};
 
 use super::send::{Attempt, SEND_TIMEOUT, send};
@@ -22,9 +23,6 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The most characters of the mail server's responses that a test shows.
 const RESPONSE_CHARS_MAX: usize = 600;
-
-/// A peer's response: why its message failed, or else why it could not try.
-type Outcome = Result<Option<String>, String>;
 
 pub(crate) async fn test_everywhere(
     node: &Node<RealEnv>,
@@ -41,28 +39,20 @@ pub(crate) async fn test_everywhere(
     join_all(status.peers.iter().map(test)).await
 }
 
-async fn ask(node: &Node<RealEnv>, member: &PeerStatus, receiver: u64) -> Outcome {
+async fn ask(node: &Node<RealEnv>, member: &PeerStatus, receiver: u64) -> AlertOutcome {
     let peer = member.peer.peer_id.parse::<PeerId>().ok().filter(|_| member.reachable);
     let peer = peer.ok_or("it is offline")?;
     let reply = if peer == node.peers().view().own() {
         node.env().in_time(TIMEOUT, node.peers().stats().test_alert(receiver)).await
     } else {
-        let request = PeerRequest::TestAlert { receiver }.into_wire();
-        node.objects().rpc.call(peer, Class::Control, request, TIMEOUT).await
+        node.objects().rpc.call(peer, Class::Control, TestAlert(receiver), TIMEOUT).await
     };
-    match reply {
-        Ok(Reply::Inventory { body }) => {
-            serde_json::from_slice(&body).map_err(|it| it.to_string())?
-        }
-        Err(fault) if fault.kind != Kind::Invalid => Err(fault.detail),
-        Ok(_) | Err(_) => Err("it runs an older version; run the test against that machine".into()),
-    }
+    reply.map_err(|fault| fault.detail)?
 }
 
-/// Sends this peer's test message, and returns the encoded [`Outcome`].
-pub(super) async fn serve(assessor: &Assessor, receiver: u64) -> Vec<u8> {
-    let outcome: Outcome = send_own(assessor, receiver).await.map_err(|fault| fault.detail);
-    serde_json::to_vec(&outcome).unwrap_or_default()
+/// Sends this peer's test message.
+pub(super) async fn serve(assessor: &Assessor, receiver: u64) -> AlertOutcome {
+    send_own(assessor, receiver).await.map_err(|fault| fault.detail)
 }
 
 async fn send_own(assessor: &Assessor, id: u64) -> Result<Option<String>, Fault> {

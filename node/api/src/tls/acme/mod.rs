@@ -16,9 +16,10 @@ use futures::future::join_all;
 use node_drivers::env::real::RealEnv;
 use node_peer::node::Node;
 use node_runtime::env::Env;
+use node_services::calls::GetStats;
 use node_services::meta::Freshness;
-use node_services::peers::fetch_stats;
 use protocol_base::date::extended_format;
+use protocol_base::wire::Class;
 use protocol_base::{Fault, Kind, PeerId, WallTime};
 use protocol_metadata::metadata::https::{
     self, AcmeCertificate, AcmePause, AcmeRecord, HttpsOp, RetiredAcme,
@@ -236,10 +237,11 @@ impl Orderer {
         let mut ahead: Vec<PeerId> = view.peers().keys().copied().collect();
         ahead.retain(|peer| rank(*peer) < rank(view.own()) && view.is_online(*peer));
         let rpc = &self.node.objects().rpc;
-        let reports =
-            join_all(ahead.into_iter().map(|peer| fetch_stats(rpc, peer, PEER_TIMEOUT))).await;
-        let mut domains =
-            reports.into_iter().filter_map(|report| report.ok()??.details.acme_domain);
+        let reports = join_all(
+            ahead.into_iter().map(|peer| rpc.call(peer, Class::Control, GetStats, PEER_TIMEOUT)),
+        )
+        .await;
+        let mut domains = reports.into_iter().filter_map(|report| report.ok()?.details.acme_domain);
         !domains.any(|domain| domain == self.settings.domain)
     }
 

@@ -9,8 +9,9 @@ use std::time::Duration;
 use futures::future::{FutureExt as _, ready};
 use futures::stream::{self, BoxStream, StreamExt as _};
 use node_runtime::env::{Env, Net};
+use node_services::calls::CopyCatalog;
 use protocol_base::limits::PROVIDER_LOOKUP_TIMEOUT;
-use protocol_base::wire::{Class, PeerRequest, Reply};
+use protocol_base::wire::{Class, Metered};
 use protocol_base::{ClusterId, PeerId};
 use protocol_federation::catalog::{CopyRequest, CopyResponse, OverlayResponse, ProviderKey, Pull};
 
@@ -69,11 +70,11 @@ pub(super) async fn send<E: Env>(
     let timeout = if request.range.is_some() { RANGE_TIMEOUT } else { DIGEST_TIMEOUT };
     match source {
         Source::Fetcher(peer) | Source::Member(peer) => {
-            let request = PeerRequest::Catalog { request: request.encode().ok()? }.into_wire();
-            let reply = context.objects.rpc.call(*peer, Class::Background, request, timeout).await;
-            let Ok(Reply::Inventory { body }) = reply else { return None };
-            meter.bytes += body.len() as u64;
-            OverlayResponse::decode(&body).ok()
+            let call = Metered(CopyCatalog(request.clone()));
+            let response = context.objects.rpc.call(*peer, Class::Background, call, timeout);
+            let (response, bytes) = response.await.ok()?;
+            meter.bytes += bytes as u64;
+            Some(response)
         }
         Source::Holder(address) => {
             let request = request.to_overlay().ok()?;

@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 
 use futures::future::try_join_all;
 use node_runtime::env::Env;
+use node_services::calls::Claim;
 use protocol_base::erasure::Coding;
 use protocol_base::limits::BLOCK_REQUEST_TIMEOUT;
-use protocol_base::wire::{Class, Reply, Request};
+use protocol_base::wire::Class;
 use protocol_base::{Cid, Fault, Kind, OwnerId, PeerId};
 
 use crate::objects::ObjectContext;
-use crate::objects::replica::unexpected_reply;
+use crate::objects::replica::mismatched_response;
 
 /// Which peers must store a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,13 +85,11 @@ pub(crate) async fn claim<E: Env>(
     let held = if peer == context.peers.view().own() {
         context.store.claim(keys.clone(), owner, false).await?.iter().map(Option::is_some).collect()
     } else {
-        let request = Request::Claim { cids: keys.clone(), owner, root: false };
-        let reply = context.rpc.call(peer, class, request, BLOCK_REQUEST_TIMEOUT).await?;
-        let Reply::Held { held, .. } = reply else { return Err(unexpected_reply(peer)) };
-        held
+        let claim = Claim { cids: keys.clone(), owner };
+        context.rpc.call(peer, class, claim, BLOCK_REQUEST_TIMEOUT).await?.held
     };
     if held.len() != keys.len() {
-        return Err(unexpected_reply(peer));
+        return Err(mismatched_response(peer));
     }
     Ok(keys.into_iter().zip(held).filter(|(_, held)| !held).map(|(key, _)| (key, peer)).collect())
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use node_runtime::env::Env;
-use protocol_base::wire::{BlockOutcome, Class, Reply};
+use protocol_base::wire::Class;
 use protocol_base::{Cid, Fault, Kind, OwnerId};
 
 use super::{FragmentWrite, working_bytes};
@@ -15,7 +15,7 @@ pub(crate) async fn distribute_fragments<E: Env>(
     key: Cid,
     owner: OwnerId,
     block: Bytes,
-) -> Result<Reply, Fault> {
+) -> Result<(), Fault> {
     // Waiting for memory could deadlock two gateways that delegate to each other.
     let _permit = Arc::clone(&context.state.memory)
         .try_acquire_many_owned(working_bytes(key.class().coding(), block.len()))
@@ -30,17 +30,16 @@ pub(crate) async fn distribute_fragments<E: Env>(
         write.holders().ok_or_else(|| unavailable("a holder is offline, slow or full"))?;
     // Those gateways could also hold all of each other's credit in the bulk class.
     write.distribute(block, holders, Class::Background).await?;
-    Ok(Reply::Put(BlockOutcome::Stored))
+    Ok(())
 }
 
 pub(crate) async fn measure_block<E: Env>(
     context: &ObjectContext<E>,
     key: Cid,
     owner: OwnerId,
-) -> Result<Reply, Fault> {
+) -> Result<u32, Fault> {
     let write = FragmentWrite { context: context.clone(), key, owner, block: None };
-    let bytes_len = write.claim_and_measure().await?;
-    Ok(Reply::Held { held: vec![true], bytes: vec![bytes_len] })
+    write.claim_and_measure().await
 }
 
 fn unavailable(detail: &str) -> Fault {

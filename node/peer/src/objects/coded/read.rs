@@ -8,14 +8,14 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use node_runtime::cache::VerifiedBlock;
 use node_runtime::env::Env;
+use node_services::calls::GetBlock;
 use protocol_base::erasure::{Coding, Fragment, StorageClass, decodings};
 use protocol_base::limits::{BLOCK_REQUEST_TIMEOUT, CANDIDATES_MAX};
-use protocol_base::wire::{Class, Reply, Request};
+use protocol_base::wire::Class;
 use protocol_base::{Cid, Codec, Fault, Kind, OwnerId, PeerId};
 use protocol_blocks::transfer::{Gather, GatherStep, LatencyTracker};
 use tracing::{debug, warn};
 
-use crate::objects::replica::unexpected_reply;
 use crate::objects::{ObjectContext, ReplicaWrite};
 
 /// On whose behalf a block is read.
@@ -209,10 +209,7 @@ async fn fetch<E: Env>(
         found
             .ok_or_else(|| Fault::new(Kind::NotFound, "the fragment is not stored on this peer"))?
     } else {
-        let request = Request::GetBlock { cid: key };
-        let call = context.rpc.call_with(peer, class, request, BLOCK_REQUEST_TIMEOUT, is_urgent);
-        let Reply::Block(bytes) = call.await? else { return Err(unexpected_reply(peer)) };
-        bytes
+        context.rpc.call_with(peer, class, GetBlock(key), BLOCK_REQUEST_TIMEOUT, is_urgent).await?
     };
     if matches!(reader, Reader::Client { .. }) {
         context.metrics.block_requests.inc();

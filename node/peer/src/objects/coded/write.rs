@@ -9,14 +9,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::{BoxFuture, try_join_all};
 use node_runtime::env::Env;
+use node_services::calls::{DistributeFragments, Held, MeasureBlock};
 use protocol_base::erasure::{Coding, Fragment};
 use protocol_base::fault_injection::Bug;
 use protocol_base::limits::BLOCK_REQUEST_TIMEOUT;
-use protocol_base::wire::{BlockOutcome, Class, PeerRequest, Reply};
+use protocol_base::wire::{BlockOutcome, Class};
 use protocol_base::{Cid, Fault, Instant, Kind, OwnerId, PeerId};
 
 use super::{HolderChoice, claim, derive_twice, require_holders};
-use crate::objects::replica::unexpected_reply;
 use crate::objects::{ClaimOutcome, ObjectContext, ReplicaWrite};
 
 /// How often a pending request checks whether its holder has gone offline or turned out slow.
@@ -143,13 +143,11 @@ impl<E: Env> FragmentWrite<E> {
     /// Sends the whole leaf to one holder. Returns whether that peer stored all the fragments.
     async fn delegate(&self, bytes: Bytes, holders: &[PeerId]) -> Result<bool, Fault> {
         let peer = holders[usize::from(self.key.digest()[31]) % holders.len()];
-        let put =
-            PeerRequest::DistributeFragments { key: self.key, owner: self.owner, block: bytes }
-                .into_wire();
+        let put = DistributeFragments { key: self.key, owner: self.owner, block: bytes };
         let request = async {
             let reply = self.context.rpc.call(peer, Class::Bulk, put, BLOCK_REQUEST_TIMEOUT).await;
             // An error may come from any holder, so it is not held against this one.
-            Ok(matches!(reply, Ok(Reply::Put(_))))
+            Ok(reply.is_ok())
         };
         self.on_holder(peer, Box::pin(request)).await
     }
@@ -205,9 +203,9 @@ impl<E: Env> FragmentWrite<E> {
         if peer == context.peers.view().own() {
             return self.claim_and_measure().await.map(Some);
         }
-        let request = PeerRequest::MeasureBlock { key: self.key, owner: self.owner }.into_wire();
-        let reply = context.rpc.call(peer, class, request, BLOCK_REQUEST_TIMEOUT).await?;
-        let Reply::Held { held, bytes } = reply else { return Err(unexpected_reply(peer)) };
+        let measure = MeasureBlock { key: self.key, owner: self.owner };
+        let Held { held, bytes } =
+            context.rpc.call(peer, class, measure, BLOCK_REQUEST_TIMEOUT).await?;
         if held == [true] { Ok(bytes.first().copied()) } else { Err(self.not_held()) }
     }
 

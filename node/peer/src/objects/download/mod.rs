@@ -17,11 +17,12 @@ use futures::future::{AbortHandle, Abortable};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use node_runtime::env::{Env, Net};
+use node_services::calls::PutBlock;
 use node_services::meta::Freshness;
 use protocol_base::dag::ByteRange;
 use protocol_base::erasure::Coding;
 use protocol_base::limits::{BLOCK_REQUEST_TIMEOUT, UNREAD_MAX};
-use protocol_base::wire::{Class, Request};
+use protocol_base::wire::Class;
 use protocol_base::{Cid, Codec, Fault, Instant, Kind, OwnerId, PeerId};
 use protocol_blocks::transfer::{
     Download as Machine, DownloadConfig, DownloadInput, DownloadOutput,
@@ -492,9 +493,8 @@ impl<E: Env> DownloadTask<E> {
                     .await
                     .map_err(Fault::from)
             } else {
-                let put = Request::PutBlock { cid, owner: OwnerId::REPAIR, root: false, bytes };
-                let call = context.rpc.call(peer, Class::Background, put, BLOCK_REQUEST_TIMEOUT);
-                call.await.map(|_| protocol_base::wire::BlockOutcome::Stored)
+                let put = PutBlock { cid, owner: OwnerId::REPAIR, bytes };
+                context.rpc.call(peer, Class::Background, put, BLOCK_REQUEST_TIMEOUT).await
             };
             match outcome {
                 Ok(_) => {

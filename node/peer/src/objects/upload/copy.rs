@@ -4,13 +4,13 @@
 
 use bytes::Bytes;
 use node_runtime::env::Env;
+use node_services::calls::{Claim, Held, PutBlock};
 use protocol_base::limits::BLOCK_REQUEST_TIMEOUT;
 use protocol_base::timeouts::TimeoutPreset;
-use protocol_base::wire::{BlockOutcome, Class, Reply, Request};
+use protocol_base::wire::{BlockOutcome, Call, Class};
 use protocol_base::{Cid, Fault, OwnerId, PeerId};
 
 use super::uplink::MeasuredWrite;
-use crate::objects::replica::unexpected_reply;
 use crate::objects::{ObjectContext, Root, coded, download};
 
 /// Smallest block for which a claim is worth the extra round trip.
@@ -98,14 +98,13 @@ impl<E: Env> ReplicaWrite<E> {
         }
         let measured =
             (*class == Class::Bulk).then(|| MeasuredWrite::begin(context, peer, None, bytes_len));
-        let put = Request::PutBlock { cid: *cid, owner: *owner, root: false, bytes };
+        let put = PutBlock { cid: *cid, owner: *owner, bytes };
         let (class, _slot) = if bytes_len <= OVERTAKING_BYTES_MAX {
             context.overtake(*class)
         } else {
             (*class, None)
         };
-        let reply = self.call(peer, class, put).await?;
-        let Reply::Put(outcome) = reply else { return Err(unexpected_reply(peer)) };
+        let outcome = self.call(peer, class, put).await?;
         if let Some(measured) = measured {
             measured.stored();
         }
@@ -114,7 +113,12 @@ impl<E: Env> ReplicaWrite<E> {
 
     /// Sends a request. Repeating one that is queued on a slow link between zones would only
     /// lengthen that queue.
-    async fn call(&self, peer: PeerId, class: Class, request: Request) -> Result<Reply, Fault> {
+    async fn call<C: Call>(
+        &self,
+        peer: PeerId,
+        class: Class,
+        request: C,
+    ) -> Result<C::Response, Fault> {
         let ObjectContext { rpc, peers, .. } = &self.context;
         let own = peers.view().own();
         if class == Class::Bulk && !self.cid.is_fragment() && !peers.view().is_same_zone(own, peer)
@@ -138,15 +142,14 @@ impl<E: Env> ReplicaWrite<E> {
                 _ => ClaimOutcome::NotHeld,
             });
         }
-        let claim = Request::Claim { cids: vec![*cid], owner: *owner, root: false };
+        let claim = Claim { cids: vec![*cid], owner: *owner };
         // Queued behind blocks, a window's claims would all return together and leave the link idle
         // for a round trip.
         let overtakes = context.rpc.timeouts() == TimeoutPreset::Wan
             || self.bytes.as_ref().is_some_and(|bytes| bytes.len() >= CONTROL_CLAIM_BYTES_MIN);
         let class = if overtakes && *class == Class::Bulk { Class::Control } else { *class };
         let (class, _slot) = context.overtake(class);
-        let reply = self.call(peer, class, claim).await?;
-        let Reply::Held { held, bytes } = reply else { return Err(unexpected_reply(peer)) };
+        let Held { held, bytes } = self.call(peer, class, claim).await?;
         Ok(match held[..] {
             [true] => ClaimOutcome::Held { bytes: bytes.first().copied() },
             _ => ClaimOutcome::NotHeld,

@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use node_runtime::env::Env;
-use node_services::peers::{View, fetch_stats};
+use node_services::calls::GetStats;
+use node_services::peers::View;
 use protocol_api::doctor::FullDisks;
 use protocol_base::topology::ReplicaCount;
+use protocol_base::wire::Class;
 use protocol_base::{Fault, Kind, PeerId};
 
 use super::UploadTask;
@@ -86,7 +88,7 @@ async fn explain_shortage<E: Env>(
     let disks_of = |peer: PeerId| async move {
         let report = match own? {
             own if peer == view.own() => own.clone(),
-            _ => fetch_stats(&context.rpc, peer, STATS_TIMEOUT).await.ok().flatten()?,
+            _ => context.rpc.call(peer, Class::Control, GetStats, STATS_TIMEOUT).await.ok()?,
         };
         let name = view.peers().get(&peer)?.name.to_string();
         Some((peer, FullDisks::of(&name, &report.stats, Some(&report.details))?))

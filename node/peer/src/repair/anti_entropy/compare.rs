@@ -6,10 +6,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use node_runtime::env::Env;
+use node_services::calls::CompareInventory;
 use protocol_base::limits::{INVENTORY_PARTITIONS_MAX, OWNERS_MAX};
 use protocol_base::placement::Partition;
 use protocol_base::topology::Epoch;
-use protocol_base::wire::{Class, Reply, Request};
+use protocol_base::wire::Class;
 use protocol_base::{Fault, Kind, OwnerId, PeerId};
 use protocol_blocks::repair::{
     Comparison, Findings, InventoryRequest, InventoryResponse, Missing, RowComparison, RowStep,
@@ -17,6 +18,7 @@ use protocol_blocks::repair::{
 };
 
 use super::inventory::{InventorySnapshot, page};
+use crate::objects::replica::mismatched_response;
 use crate::repair::{RepairContext, gc};
 
 /// Request timeout. The peer may need to scan its store first. If that takes longer, the result is
@@ -169,27 +171,11 @@ impl<E: Env> PeerComparison<'_, E> {
     }
 
     async fn send(&self, request: InventoryRequest) -> Result<InventoryResponse, Fault> {
-        let request = Request::Inventory { body: request.encode_for(self.snapshot.class) };
-        let call = self.context.rpc.call(self.peer, Class::Background, request, REQUEST_TIMEOUT);
-        let Reply::Inventory { body } = call.await? else {
-            return Err(mismatched_response(self.peer));
-        };
-        InventoryResponse::decode(&body).map_err(|error| {
-            Fault::new(
-                Kind::Internal,
-                format!("invalid inventory response from peer {}: {error}", self.peer),
-            )
-        })
+        let call = CompareInventory { class: self.snapshot.class, step: request };
+        self.context.rpc.call(self.peer, Class::Background, call, REQUEST_TIMEOUT).await
     }
 }
 
 fn epoch_mismatch(peer: PeerId, epoch: Epoch) -> Fault {
     Fault::new(Kind::Conflict, format!("peer {peer} is at epoch {}", epoch.0))
-}
-
-fn mismatched_response(peer: PeerId) -> Fault {
-    Fault::new(
-        Kind::Internal,
-        format!("peer {peer} sent a response that does not match the request"),
-    )
 }

@@ -6,15 +6,15 @@ use std::time::Duration;
 
 use futures::stream::{self, StreamExt as _};
 use node_runtime::env::Env;
+use node_services::calls::GetRepairStatus;
 use node_services::work::Work;
-use protocol_base::wire::{Class, Reply, Request};
-use protocol_base::{Fault, Kind, PeerId};
+use protocol_base::wire::Class;
+use protocol_base::{Fault, PeerId};
 use protocol_blocks::repair::{RepairStatus, Restore};
 use protocol_blocks::work::JobKind;
 use tracing::debug;
 
 use super::Heal;
-use crate::objects::replica::unexpected_reply;
 use crate::repair::{RepairContext, Scrub};
 
 /// Timeout for a peer's status. It is short because a client is waiting.
@@ -76,7 +76,5 @@ async fn request_status<E: Env>(
     context: &RepairContext<E>,
     peer: PeerId,
 ) -> Result<RepairStatus, Fault> {
-    let call = context.rpc.call(peer, Class::Control, Request::RepairStatus, STATUS_TIMEOUT);
-    let Reply::RepairStatus { body } = call.await? else { return Err(unexpected_reply(peer)) };
-    RepairStatus::decode(&body).map_err(|error| Fault::new(Kind::Internal, error.to_string()))
+    context.rpc.call(peer, Class::Control, GetRepairStatus, STATUS_TIMEOUT).await
 }

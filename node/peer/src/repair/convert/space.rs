@@ -10,12 +10,11 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use node_runtime::env::Env;
+use node_services::calls::{GetConversionSpace, SpaceReport};
 use node_services::store::Store;
-use protocol_base::wire::{Class, PeerRequest, Reply};
+use protocol_base::wire::Class;
 use protocol_base::{Fault, Kind, PeerId};
-use serde::{Deserialize, Serialize};
 
-use crate::objects::replica::unexpected_reply;
 use crate::repair::RepairContext;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -26,16 +25,6 @@ const HEADROOM_DIVISOR: u64 = 20;
 
 /// The bytes that a conversion has yet to store on each peer.
 pub(super) type Demand = BTreeMap<PeerId, u64>;
-
-/// A peer's response.
-#[derive(Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-struct SpaceReport {
-    /// The bytes that conversions may store on the peer, if it can tell.
-    room_bytes: Option<u64>,
-    /// The shortage that holds up a conversion which the peer runs as the leader.
-    waiting_for: Option<String>,
-}
 
 fn room_bytes(used_bytes: u64, free_bytes: u64) -> u64 {
     free_bytes - (used_bytes.saturating_add(free_bytes) / HEADROOM_DIVISOR).min(free_bytes / 2)
@@ -56,19 +45,13 @@ impl ConversionSpace {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Serves [`PeerRequest::ConversionSpace`].
-    pub(crate) async fn serve<E: Env>(&self, store: &Store<E>) -> Result<Reply, Fault> {
-        let json = serde_json::to_vec(&self.report(store).await);
-        let json = json.map_err(|error| Fault::new(Kind::Internal, error.to_string()))?;
-        Ok(Reply::Inventory { body: json.into() })
-    }
-
     /// Sets the shortage to report, in words that complete "waiting for".
     pub(super) fn set_waiting_for(&self, shortage: Option<String>) {
         self.ledger().waiting_for = shortage;
     }
 
-    async fn report<E: Env>(&self, store: &Store<E>) -> SpaceReport {
+    /// Serves [`GetConversionSpace`].
+    pub(crate) async fn report<E: Env>(&self, store: &Store<E>) -> SpaceReport {
         let free_bytes = store.disk_report().await.free_bytes;
         SpaceReport {
             room_bytes: free_bytes.map(|free| room_bytes(store.usage().used_bytes, free)),
@@ -82,10 +65,7 @@ async fn report_of<E: Env>(context: &RepairContext<E>, peer: PeerId) -> Result<S
     if peer == view.own() {
         return Ok(context.conversion_space.report(&context.store).await);
     }
-    let request = PeerRequest::ConversionSpace.into_wire();
-    let reply = context.rpc.call(peer, Class::Control, request, TIMEOUT).await?;
-    let Reply::Inventory { body } = reply else { return Err(unexpected_reply(peer)) };
-    serde_json::from_slice(&body).map_err(|_| unexpected_reply(peer))
+    context.rpc.call(peer, Class::Control, GetConversionSpace, TIMEOUT).await
 }
 
 /// Asks the leader which space a conversion lacks, in words that complete "waiting for".

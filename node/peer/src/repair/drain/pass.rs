@@ -10,15 +10,16 @@ use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use node_runtime::env::Env;
+use node_services::calls::Claim;
 use protocol_base::limits::{BLOCK_REQUEST_TIMEOUT, HAS_CIDS_MAX, OWNERS_MAX, WORK_JOBS_MAX};
 use protocol_base::topology::Epoch;
-use protocol_base::wire::{Class, Reply, Request};
+use protocol_base::wire::Class;
 use protocol_base::{Cid, Fault, Kind, OwnerId, PeerId};
 use protocol_blocks::repair::Restore;
 use protocol_blocks::work::{JobKind, JobSpec};
 use tracing::warn;
 
-use crate::objects::replica::unexpected_reply;
+use crate::objects::replica::mismatched_response;
 use crate::repair::jobs::{reserve_for_target, restore};
 use crate::repair::recovered;
 use crate::repair::{RepairContext, gc};
@@ -246,11 +247,10 @@ async fn claim<E: Env>(
     owner: OwnerId,
     cids: Vec<Cid>,
 ) -> Result<Vec<JobSpec>, Fault> {
-    let claim = Request::Claim { cids: cids.clone(), owner, root: false };
-    let call = context.rpc.call(peer, Class::Background, claim, BLOCK_REQUEST_TIMEOUT);
-    let Reply::Held { held, .. } = call.await? else { return Err(unexpected_reply(peer)) };
+    let claim = Claim { cids: cids.clone(), owner };
+    let held = context.rpc.call(peer, Class::Background, claim, BLOCK_REQUEST_TIMEOUT).await?.held;
     if held.len() != cids.len() {
-        return Err(unexpected_reply(peer));
+        return Err(mismatched_response(peer));
     }
     let missing = cids.into_iter().zip(held).filter(|(_, is_held)| !is_held);
     let missing: Vec<Cid> = missing.map(|(cid, _)| cid).collect();

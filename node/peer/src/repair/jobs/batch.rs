@@ -8,14 +8,15 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use futures::future::join_all;
 use node_runtime::env::Env;
+use node_services::calls::{GetBlocks, PutBlocks};
 use protocol_base::limits::BLOCK_REQUEST_TIMEOUT;
-use protocol_base::wire::{BlockOutcome, Class, OwnedBlock, Reply, Request};
+use protocol_base::wire::{BlockOutcome, Class, OwnedBlock};
 use protocol_base::{Cid, Fault, PeerId};
 use protocol_blocks::repair::Restore;
 use tracing::debug;
 
 use super::RestoreOutcome;
-use crate::objects::replica::{has_each, unexpected_reply};
+use crate::objects::replica::{has_each, mismatched_response};
 use crate::repair::{RepairContext, gc};
 
 /// Copies the blocks of `jobs`, which have the same target. Returns each job's outcome and bytes
@@ -89,14 +90,6 @@ fn is_local<E: Env>(context: &RepairContext<E>, peer: PeerId) -> bool {
     peer == context.peers.view().own()
 }
 
-async fn call<E: Env>(
-    context: &RepairContext<E>,
-    peer: PeerId,
-    request: Request,
-) -> Result<Reply, Fault> {
-    context.rpc.call(peer, Class::Background, request, BLOCK_REQUEST_TIMEOUT).await
-}
-
 async fn get_blocks<E: Env>(
     context: &RepairContext<E>,
     peer: PeerId,
@@ -105,9 +98,7 @@ async fn get_blocks<E: Env>(
     if is_local(context, peer) {
         return Ok(context.store.get_batch(&cids).await?);
     }
-    let reply = call(context, peer, Request::GetBlocks { cids }).await?;
-    let Reply::Blocks(blocks) = reply else { return Err(unexpected_reply(peer)) };
-    Ok(blocks)
+    context.rpc.call(peer, Class::Background, GetBlocks(cids), BLOCK_REQUEST_TIMEOUT).await
 }
 
 async fn put_blocks<E: Env>(
@@ -119,10 +110,7 @@ async fn put_blocks<E: Env>(
         return Ok(context.store.put_batch(blocks).await);
     }
     let count = blocks.len();
-    if let Reply::Stored(outcomes) = call(context, peer, Request::PutBlocks { blocks }).await?
-        && outcomes.len() == count
-    {
-        return Ok(outcomes);
-    }
-    Err(unexpected_reply(peer))
+    let call = context.rpc.call(peer, Class::Background, PutBlocks(blocks), BLOCK_REQUEST_TIMEOUT);
+    let outcomes = call.await?;
+    if outcomes.len() == count { Ok(outcomes) } else { Err(mismatched_response(peer)) }
 }

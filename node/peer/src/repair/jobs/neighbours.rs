@@ -5,15 +5,16 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use node_runtime::env::Env;
+use node_services::calls::GetExtent;
 use protocol_base::erasure::Coding;
 use protocol_base::limits::BLOCK_REQUEST_TIMEOUT;
 use protocol_base::placement::Partition;
-use protocol_base::wire::{Class, PeerRequest, Reply};
-use protocol_base::{Cid, Fault, Kind, OwnerId, PeerId};
+use protocol_base::wire::Class;
+use protocol_base::{Cid, Fault, OwnerId, PeerId};
 use protocol_blocks::repair::{Extent, ExtentBlock, Restore};
 
 use super::file_order;
-use crate::objects::replica::{has_each, unexpected_reply};
+use crate::objects::replica::has_each;
 use crate::repair::{RepairContext, gc};
 
 /// How long a peer gets to report which blocks it has. A later response counts as none.
@@ -35,10 +36,7 @@ pub(super) async fn extent_of<E: Env>(
     source: PeerId,
     key: Cid,
 ) -> Result<Extent, Fault> {
-    let request = PeerRequest::Extent { key }.into_wire();
-    let call = context.rpc.call(source, Class::Background, request, BLOCK_REQUEST_TIMEOUT);
-    let Reply::Inventory { body } = call.await? else { return Err(unexpected_reply(source)) };
-    Extent::decode(&body).map_err(|error| Fault::new(Kind::Internal, error.to_string()))
+    context.rpc.call(source, Class::Background, GetExtent(key), BLOCK_REQUEST_TIMEOUT).await
 }
 
 /// Returns the blocks of an extent that this peer should hold but lacks, in order. It leaves out those with more

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use node_runtime::env::Env;
+use node_services::calls::GetBlock;
 use protocol_base::limits::BLOCK_REQUEST_TIMEOUT;
-use protocol_base::wire::{Class, Reply, Request};
+use protocol_base::wire::Class;
 use protocol_base::{Cid, Fault, Kind, PeerId};
 use tracing::debug;
 
 use crate::objects::coded::{self, Reader};
-use crate::objects::replica::unexpected_reply;
 use crate::repair::RepairContext;
 
 /// Timeout for the last online source. Several repairs share its uplink, and a home connection can
@@ -121,10 +121,7 @@ async fn fetch_from<E: Env>(
             || Fault::new(Kind::NotFound, format!("block {cid} is not stored on this peer"));
         context.store.get(cid).await?.ok_or_else(missing)?
     } else {
-        let get = Request::GetBlock { cid };
-        let call = context.rpc.call(source, Class::Background, get, timeout);
-        let Reply::Block(bytes) = call.await? else { return Err(unexpected_reply(source)) };
-        bytes
+        context.rpc.call(source, Class::Background, GetBlock(cid), timeout).await?
     };
     if context.env.matches(cid, bytes.clone()).await {
         return Ok(bytes);

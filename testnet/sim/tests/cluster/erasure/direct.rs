@@ -8,9 +8,10 @@ use node_peer::UploadOptions;
 use node_peer::objects::{
     Description, begin_upload, end_upload, held_blocks, put_block_for, refer,
 };
+use node_services::calls::DistributeFragments;
 use node_services::meta::Freshness;
 use protocol_base::topology::ReplicaCount;
-use protocol_base::wire::{Class, Request};
+use protocol_base::wire::Class;
 use protocol_base::{Cid, Codec, Kind, OwnerId};
 use protocol_metadata::metadata::{Content, ObjectName, Op, query};
 use protocol_samples::ops;
@@ -205,10 +206,9 @@ fn a_holder_distributes_only_a_block_that_matches_its_cid() {
             || hosts.iter().all(|it| distributor.peers().view().is_online(it.machine.peer()));
         wait_until(cluster, "the holder sees every peer", sees_all).await;
         let send = async |bytes: Bytes| {
-            let put =
-                Request::PutBlock { cid: root.in_class(class("2+1")), owner, root: true, bytes };
+            let put = DistributeFragments { key: root.in_class(class("2+1")), owner, block: bytes };
             let reply = node.objects().rpc.call(holder, Class::Bulk, put, TIMEOUT).await;
-            reply.map(drop).map_err(|fault| fault.kind)
+            reply.map_err(|fault| fault.kind)
         };
         assert_eq!(send(bytes.slice(1..)).await, Err(Kind::Invalid));
         assert_eq!(stored(cluster, root), [0, 0]);

@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use node_peer::{Root, UploadOptions};
+use node_services::calls::PutBlock;
 use node_services::meta::Freshness;
 use protocol_base::erasure::{Fragment, Point};
 use protocol_base::topology::Zone;
-use protocol_base::wire::{Class, Request};
+use protocol_base::wire::Class;
 use protocol_base::{Cid, Fault, Kind, OwnerId};
 use protocol_metadata::metadata::{Op, Source, query};
 use testnet_sim::CrashKind;
@@ -113,7 +114,7 @@ async fn send(
     owner: OwnerId,
     bytes: Bytes,
 ) -> Result<(), Kind> {
-    let (node, request) = (gateway(cluster), Request::PutBlock { cid, owner, root: false, bytes });
+    let (node, request) = (gateway(cluster), PutBlock { cid, owner, bytes });
     let reply = node.objects().rpc.call(to.machine.peer(), Class::Bulk, request, TIMEOUT).await;
     reply.map(drop).map_err(|fault| fault.kind)
 }
