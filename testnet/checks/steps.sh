@@ -212,7 +212,10 @@ parts_bugs() { awk '/^[a-z]/ { print $1 }' testnet/checks/bugs.txt; }
 step_bugs() {
     local scenario seed
     read -r _ scenario seed < <(grep "^$1 " testnet/checks/bugs.txt)
-    sim --scenario "$scenario" --seed "$seed" --count 300 --plant "$1" | tee "$logs/bug-$1"
+    local plant=(sim --scenario "$scenario" --seed "$seed" --count 300 --plant "$1")
+    "${plant[@]}" | tee "$logs/bug-$1"
+    # The oracle must also find a bug that an invariant stops first.
+    if grep -q '^found .* by the invariant' "$logs/bug-$1"; then "${plant[@]}" --unguarded | tee "$logs/bug-$1"; fi
     grep -q "^found at seed $seed," "$logs/bug-$1" ||
         echo "Note: $(tail -n 1 "$logs/bug-$1"). Write that seed in testnet/checks/bugs.txt."
 }

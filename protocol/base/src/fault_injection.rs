@@ -112,6 +112,12 @@ pub enum Bug {
     KeepEndedSession,
     /// The status subtracts offline peers from the replica count, although repair has replaced them.
     SubtractOfflineAgain,
+    /// The recipient of a share takes a file's history along when they move it out of the share.
+    TakeSharedHistory,
+    /// Every [`guard`](crate::invariant::guard) passes, so that another bug reaches the oracle.
+    Unguarded,
+    /// A failed [`guard`](crate::invariant::guard) returns its error without a panic, as in a package.
+    GuardsAsPackaged,
 }
 
 /// A set of bugs, empty by default.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use protocol_base::Kind;
-use protocol_base::fault_injection::inject;
+use protocol_base::fault_injection::{Bug, inject};
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
@@ -59,6 +59,9 @@ pub struct SimArgs {
     /// Inject this bug, and stop at the first seed that detects it.
     #[arg(long)]
     plant: Option<NamedBug>,
+    /// Let the injected bug pass the invariant that guards the data, so that the oracle must detect it.
+    #[arg(long, requires = "plant")]
+    unguarded: bool,
     /// Print every event of the trace.
     #[arg(long)]
     trace: bool,
@@ -100,7 +103,12 @@ pub fn main(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
         let detail = format!("this scenario does not support the injected bug {name}");
         return Err(io::Error::new(io::ErrorKind::InvalidInput, detail));
     }
-    let _bugs = inject(args.plant.map(|named| named.bug));
+    let _bugs = inject(
+        args.plant
+            .map(|named| named.bug)
+            .into_iter()
+            .chain(args.unguarded.then_some(Bug::Unguarded)),
+    );
     match args.scenario {
         ScenarioName::Placement => super::placement::run(out).map_err(io::Error::other),
         ScenarioName::Steal => super::steal::run(out).map_err(io::Error::other),
@@ -149,11 +157,21 @@ impl<W: Write> Report<'_, W> {
         if !violations.is_empty() {
             self.failed.push(seed);
         }
-        let expected = self.args.plant.map_or(&[][..], |bug| bug.violates);
-        let found = violations.iter().find(|it| expected.contains(&it.property));
-        if let Some(name) = found.map(|it| it.property.name()) {
+        let found = self.args.plant.and_then(|bug| {
+            match bug.invariant().filter(|_| !self.args.unguarded) {
+                Some(name) => {
+                    let is_broken = violations.iter().any(|it| it.detail.contains(name));
+                    is_broken.then(|| format!("the invariant that {name}"))
+                }
+                None => {
+                    let found = violations.iter().find(|it| bug.violates.contains(&it.property));
+                    found.map(|it| it.property.name().to_owned())
+                }
+            }
+        });
+        if let Some(check) = &found {
             let attempt = seed - self.args.seed + 1;
-            writeln!(self.out, "found at seed {seed}, attempt {attempt}, by {name}")?;
+            writeln!(self.out, "found at seed {seed}, attempt {attempt}, by {check}")?;
         }
         Ok(found.is_some())
     }

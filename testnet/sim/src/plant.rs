@@ -29,6 +29,25 @@ impl ValueEnum for NamedBug {
     }
 }
 
+impl NamedBug {
+    /// Returns the invariant that must stop the bug before it harms any data.
+    pub(crate) const fn invariant(&self) -> Option<&'static str> {
+        #[expect(clippy::wildcard_enum_match_arm, reason = "only the oracle detects the others")]
+        Some(match self.bug {
+            Bug::CountTwice => "an acknowledged block has a write quorum of distinct peers",
+            Bug::CollectUploads => "a collected upload has ended",
+            Bug::DropEarly => {
+                "a surplus replica is dropped only after the assigned peers confirm theirs"
+            }
+            Bug::ReleaseEarly => {
+                "a conversion releases the old form only when the new one is whole"
+            }
+            Bug::AckBeforeFragments => "an acknowledged leaf has a fragment on every holder",
+            _ => return None,
+        })
+    }
+}
+
 const NAMED_BUGS: &[NamedBug] = &[
     NamedBug {
         name: "ack-before-sync",
@@ -162,6 +181,13 @@ const NAMED_BUGS: &[NamedBug] = &[
         bug: Bug::ShareAllHistory,
         scenario: ScenarioName::Storage,
         violates: &[Property::Permitted],
+    },
+    NamedBug {
+        name: "take-shared-history",
+        help: "A recipient who moves a file out of a share takes its history along",
+        bug: Bug::TakeSharedHistory,
+        scenario: ScenarioName::Storage,
+        violates: &[Property::Kept],
     },
     NamedBug {
         name: "share-outlives-file",

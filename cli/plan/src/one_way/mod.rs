@@ -13,6 +13,7 @@ use std::collections::BTreeSet;
 
 use protocol_base::Cid;
 use protocol_base::fault_injection::Bug;
+use protocol_base::invariant::{BrokenInvariant, guard};
 
 pub use self::state::{
     Condition, Difference, Doubt, Inspection, Listed, PathOutcome, PathState, Review, SyncState,
@@ -64,6 +65,8 @@ pub enum Veto {
     Unstored,
     /// The same for a file that another pass of a watch has yet to store.
     Premature,
+    /// The deletion failed its check.
+    Unsafe(BrokenInvariant),
 }
 
 /// Returns the next step of a run. Its cost is that of sorting the paths.
@@ -201,6 +204,8 @@ fn check_deletions(
     } else {
         (state.has_unlisted_files || unstored().any(has_failed)).then_some(Veto::Unstored)
     };
+    let has_unstored =
+        state.paths.iter().any(|it| it.is_unstored() && it.outcome != Some(PathOutcome::Postponed));
     for (index, action) in &mut actions {
         let path = &state.paths[*index];
         // An obstacle goes before the transfers, so a lost source file has not failed yet.
@@ -209,7 +214,24 @@ fn check_deletions(
         let premature = review.premature.contains(path.path).then_some(Veto::Premature);
         if let Some(veto) = own_veto(path).or(shared_veto).or(premature) {
             *action = Action::Keep(veto);
+        } else if let Err(broken) = guard_deletion(state, path, has_unstored) {
+            *action = Action::Keep(Veto::Unsafe(broken));
         }
     }
     actions
+}
+
+/// Asserts what every deletion needs, whichever rule allowed it. An obstacle must go before the transfers.
+fn guard_deletion(
+    state: &SyncState<'_>,
+    path: &PathState<'_>,
+    has_unstored: bool,
+) -> Result<(), BrokenInvariant> {
+    guard(
+        state.delete && path.is_extraneous(),
+        "a sync deletes only what its source lacks, on request",
+    )?;
+    let is_uncopyable = matches!(path.destination.condition(), Some(Condition::Uncopyable(_)));
+    guard(!is_uncopyable, "a sync deletes no file that it cannot copy")?;
+    guard(path.is_obstacle || !has_unstored, "a sync deletes only after it has stored every file")
 }

@@ -3,6 +3,11 @@
 //! A directory moves whole, with its new and ignored files, and its synced files keep their bases. The
 //! next round then finds ordinary changes under the new name. Without a record nothing moves: `Jones/`
 //! may have the content of the deleted `Smith/` only because both were copied from one template.
+//!
+//! For example, the office renames `Draft/` to `Final/` while a laptop edits `Draft/a.txt` and adds
+//! `Draft/b.txt`. The laptop renames its directory, and the next round uploads both files to `Final/`.
+//! If the office first deleted an older `Final/`, the laptop deletes its own `Final/` a round earlier,
+//! but only if every file in it is unchanged. One edit in there keeps that directory, and nothing moves.
 
 use std::collections::{BTreeMap, BTreeSet};
 

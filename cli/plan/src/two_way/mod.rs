@@ -6,6 +6,7 @@
 
 pub mod base;
 pub mod burst;
+mod deletions;
 mod directory_moves;
 mod draft;
 mod folder_moves;

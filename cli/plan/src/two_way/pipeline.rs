@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol_base::fault_injection::Bug;
+use protocol_base::invariant::BrokenInvariant;
 
+use super::deletions::Leftovers;
 use super::groups::Group;
 use super::ledger::{Flag, Ledger, Record};
 use super::{Draft, FileState, Notice, Reason, RoundPlan, Target, View};
@@ -43,6 +45,8 @@ pub struct Planned {
     /// The mass changes among the reasons in `held`, each with the prefix of the folder that waits.
     pub bursts: BTreeMap<Reason, String>,
     pub notices: Vec<Notice>,
+    /// The deletions that failed their check.
+    pub refused: Vec<(String, BrokenInvariant)>,
     /// The paths that may be the start of a folder's rename or of a mass change.
     pub related: Vec<String>,
     /// Whether those paths wait for more of their kind.
@@ -51,6 +55,7 @@ pub struct Planned {
 
 /// Plans a round. Its cost is that of sorting the paths.
 pub fn plan(mut view: View, context: &Context<'_>) -> Planned {
+    let leftovers = Leftovers::of(&view, context.ledger);
     let related = view.relate_paths(context);
     // This pause is last, because it depends on how many paths the other stages have found related.
     let is_gathering = (context.awaits_more)(related.len());
@@ -58,14 +63,15 @@ pub fn plan(mut view: View, context: &Context<'_>) -> Planned {
         related.iter().for_each(|path| view.pause_subtree(path));
         view.pause_whole_groups();
     }
-    let plan = view.choose_actions();
+    let mut plan = view.choose_actions();
+    let refused = leftovers.refuse_others(&view, context.ledger, &mut plan);
     let View { records, files, folders, groups, held, bursts, mut notices, .. } = view;
     // A folder that waits may yet follow a rename.
     notices.retain(|notice| {
         let Notice::Stayed { path, .. } = notice else { return true };
         !folders.get(path.trim_end_matches('/')).is_some_and(|it| it.is_paused)
     });
-    Planned { plan, records, files, groups, held, bursts, notices, related, is_gathering }
+    Planned { plan, records, files, groups, held, bursts, notices, refused, related, is_gathering }
 }
 
 impl View {

@@ -225,7 +225,7 @@ impl<T: Transport> Execution<'_, T> {
     fn keep(&self, path: &PathState<'_>, veto: Veto) -> PathOutcome {
         let report = self.options.report;
         let keep = |reason: &str| report.skip(&format_args!("deleting {}", path.path), reason);
-        let refuse = |kind, reason| {
+        let refuse = |kind, reason: &str| {
             let detail =
                 format!("cannot write {}{}: {reason}", self.lineage.destination, path.path);
             report.fail(Fault::new(kind, detail));
@@ -239,6 +239,7 @@ impl<T: Transport> Execution<'_, T> {
             Veto::Unstored => keep(
                 "it may be the old name of a file that was not transferred; fix or exclude that file",
             ),
+            Veto::Unsafe(broken) => refuse(Kind::Internal, &broken.to_string()),
             Veto::Exists => refuse(Kind::Conflict, "it exists; use --force to replace it"),
             Veto::LastCopy => refuse(
                 Kind::Corrupt,

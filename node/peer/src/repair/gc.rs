@@ -206,19 +206,20 @@ async fn collect_unopened<E: Env>(context: &RepairContext<E>) -> Result<(), Faul
     let known = context.meta.read(Freshness::Local, query::totals).await?.session_last;
     let mut after = upload_in(known, u64::MAX);
     loop {
-        let mut owners = context.store.owners_after(Some(after), OWNERS_MAX).await?;
+        let owners = context.store.owners_after(Some(after), OWNERS_MAX).await?;
         let Some(last) = owners.last() else { return Ok(()) };
         after = *last;
         // A session is committed before its first block is written, so this read knows them all.
         let is_restored = context.recovery.may_collect();
-        let opened = context.meta.read(Freshness::Latest, move |state| {
+        let unopened = context.meta.read(Freshness::Latest, move |state| {
             let is_suspended =
                 query::gc_paused(state)? || (!is_restored && query::recovery(state)?.is_some());
-            Ok(if is_suspended { u64::MAX } else { query::totals(state)?.session_last })
+            let opened = if is_suspended { u64::MAX } else { query::totals(state)?.session_last };
+            let unopened = owners.iter().copied().filter(|owner| session_of(*owner) > opened);
+            let unopened: Vec<OwnerId> = unopened.collect();
+            Ok(query::guard_collection(state, &unopened)?.map(|()| unopened))
         });
-        let opened = opened.await?;
-        owners.retain(|owner| session_of(*owner) > opened);
-        release(context, &owners).await?;
+        release(context, &unopened.await??).await?;
     }
 }
 
@@ -306,7 +307,7 @@ async fn owner_states<E: Env>(
     let sorted = context.meta.read(Freshness::Local, move |state| {
         let mut states = OwnerStates { is_paused: query::gc_paused(state)?, ..Default::default() };
         if !is_restored && query::recovery(state)?.is_some() {
-            return Ok(states);
+            return Ok(Ok(states));
         }
         for &owner in owners.iter().filter(|owner| **owner != OwnerId::REPAIR) {
             match query::upload_state(state, owner)? {
@@ -316,7 +317,7 @@ async fn owner_states<E: Env>(
                 UploadState::Referenced => {}
             }
         }
-        Ok(states)
+        Ok(query::guard_collection(state, &states.dead)?.map(|()| states))
     });
-    sorted.await
+    Ok(sorted.await??)
 }

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use node_runtime::env::{Batch, Database, Disk, DiskError, Durability, Env, Map};
 use protocol_base::Cid;
 use protocol_base::index::{self, BlockEntry, Segment, block_in, segment_key};
+use protocol_base::invariant::guard;
 use protocol_base::limits::{STORE_GROUP_BYTES_MAX, STORE_RECLAIM_STEP_BYTES, STORE_STEP_RECORDS};
 
 use super::error::StoreError;
@@ -309,6 +310,11 @@ impl<E: Env> Writer<E> {
     /// Deletes a segment that has no live blocks.
     async fn remove_segment(&mut self, number: u32) -> Result<(), StoreError> {
         let segment = self.table.segment(number);
+        let is_active = self.active.as_ref().is_some_and(|active| active.number == number);
+        guard(
+            segment.live == 0 && !is_active,
+            "a removed segment is closed and has no live block",
+        )?;
         let mut batch = Batch::default();
         let doomed = Segment { doomed: true, ..segment };
         batch.put(Map::Segments, segment_key(number), doomed.encode());

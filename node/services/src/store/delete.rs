@@ -14,6 +14,7 @@ use bytes::Bytes;
 use node_runtime::env::{Disk, Durability, Env, Map};
 use protocol_base::erasure::StorageClass;
 use protocol_base::index::{self, BlockEntry, BlockLocation};
+use protocol_base::invariant;
 use protocol_base::limits::{STORE_DROP_ROWS_MAX, STORE_DROP_STEP};
 use protocol_base::placement::Partition;
 use protocol_base::{Cid, OwnerId};
@@ -45,7 +46,7 @@ impl DeletionGuard {
 
 impl fmt::Debug for DeletionGuard {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Proviso").finish_non_exhaustive()
+        f.debug_struct("DeletionGuard").finish_non_exhaustive()
     }
 }
 
@@ -257,6 +258,9 @@ impl<E: Env> Writer<E> {
                     still_referenced.insert(*cid);
                     continue;
                 }
+                let is_confirmed =
+                    Partition::of(cid) == range.partition && cid.class() == range.class;
+                invariant::guard(is_confirmed, "a dropped replica is in a confirmed partition")?;
                 update.drop_references(index::reference_keys(cid, owner));
                 update.drop_references(index::root_keys(cid, owner));
             }

@@ -3,11 +3,15 @@
 use node_runtime::env::DiskError;
 use protocol_base::Cid;
 use protocol_base::error::{Fault, Kind};
+use protocol_base::invariant::BrokenInvariant;
 use protocol_base::limits::BLOCK_BYTES_MAX;
 
 /// Why a store operation failed. Each variant calls for a different reaction.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
+    /// A deletion failed its check, and did not happen.
+    #[error(transparent)]
+    Unsafe(#[from] BrokenInvariant),
     /// The store is full, so write elsewhere. Reads still work, and puts resume once space is
     /// freed.
     #[error(
@@ -61,7 +65,9 @@ impl StoreError {
             Self::Unreferenced { .. } => Kind::NotFound,
             Self::Corrupt { .. } | Self::Disk(DiskError::Corrupt { .. }) => Kind::Corrupt,
             Self::Leaving | Self::Stopped | Self::Disk(DiskError::Closed) => Kind::Unavailable,
-            Self::Disk(DiskError::Missing { .. } | DiskError::Failed { .. }) => Kind::Internal,
+            Self::Unsafe(_) | Self::Disk(DiskError::Missing { .. } | DiskError::Failed { .. }) => {
+                Kind::Internal
+            }
         }
     }
 
@@ -75,6 +81,7 @@ impl StoreError {
             | Self::TooLarge { .. }
             | Self::Corrupt { .. }
             | Self::Unreferenced { .. }
+            | Self::Unsafe(_)
             | Self::Stopped => self.to_string(),
         };
         Fault::new(self.kind(), detail)

@@ -480,6 +480,7 @@ impl<E: Env> Writer<E> {
                 self.full()
             }
             StoreError::Corrupt { cid } => StoreError::Corrupt { cid: *cid },
+            StoreError::Unsafe(broken) => StoreError::Unsafe(*broken),
             StoreError::Disk(DiskError::Corrupt { detail }) => {
                 DiskError::Corrupt { detail: detail.clone() }.into()
             }

@@ -7,6 +7,7 @@ use std::ops::Range;
 
 use node_runtime::env::{DiskError, DiskFile, Durability, Env};
 use protocol_base::index;
+use protocol_base::invariant::guard;
 
 use super::error::StoreError;
 use super::task::Writer;
@@ -26,6 +27,14 @@ impl<E: Env> Writer<E> {
                 ranges.extend(bytes.map(|bytes| offset..offset + bytes));
             }
             self.shared.progress.advance();
+        }
+        // The segment's row counts its live bytes independently of its list of records.
+        let segment = self.table.segment(number);
+        let kept_bytes: u64 = ranges.iter().map(|range| range.end - range.start).sum();
+        if let Err(broken) = guard(kept_bytes >= segment.live, "compaction keeps every live block")
+        {
+            tracing::error!(err = %broken, number, "cannot free the space of a segment");
+            ranges.push(0..segment.indexed);
         }
         let mut last = None;
         while let Some(gap) = self.shared.next_gap(index::gaps_of(number), last).await? {

@@ -10,6 +10,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use node_runtime::env::{Database, Disk, DiskError, Durability, Env, Map, MapReader};
 use protocol_base::index::{self, BlockLocation, block_in, owner_in};
+use protocol_base::invariant::guard;
 use protocol_base::limits::{OWNERS_MAX, STORE_RELEASE_STEP};
 use protocol_base::{Cid, OwnerId};
 
@@ -25,8 +26,8 @@ struct StepPlan {
     /// The owners whose references to each block go.
     references: BTreeMap<Cid, BTreeSet<OwnerId>>,
     roots: Vec<(Cid, OwnerId)>,
-    /// The blocks that are left without a reference.
-    unreferenced: Vec<Cid>,
+    /// The blocks that are left without a reference, each with the number of references that it had.
+    unreferenced: Vec<(Cid, usize)>,
     finished_owners: usize,
 }
 
@@ -34,6 +35,10 @@ impl<E: Env> Store<E> {
     /// Like [`Self::release`] for each of `owners`, but it waits while the store is held, and syncs only once per
     /// [`STORE_RELEASE_STEP`] references. A crash can therefore undo the last steps.
     pub async fn release_dead(&self, mut owners: &[OwnerId]) -> Result<(u64, u64), StoreError> {
+        guard(
+            !owners.contains(&OwnerId::REPAIR),
+            "collection spares the blocks of a rebuilt index",
+        )?;
         let (mut blocks, mut bytes) = (0, 0);
         while !owners.is_empty() {
             self.until_unheld().await;
@@ -81,7 +86,9 @@ impl<E: Env> Writer<E> {
             unsynced += owners.len();
             update.drop_references(owners.iter().flat_map(|it| index::reference_keys(cid, it)));
         }
-        for cid in plan.unreferenced {
+        for (cid, references) in plan.unreferenced {
+            let released = plan.references.get(&cid).map_or(0, BTreeSet::len);
+            guard(references <= released, "a collected block has no live reference")?;
             let Some(block) = self.shared.locate(cid).await? else { continue };
             let location = block.entry.location();
             update.vacate(&cid, block);
@@ -126,7 +133,7 @@ impl StepPlan {
         for (cid, released) in &plan.references {
             let referrers = keys_of(reader, &index::references_of(cid), released.len() + 1)?;
             if referrers.iter().all(|key| owner_in(key).is_some_and(|it| released.contains(&it))) {
-                plan.unreferenced.push(*cid);
+                plan.unreferenced.push((*cid, referrers.len()));
             }
         }
         Ok(plan)

@@ -66,9 +66,18 @@ fn converges_with_thirty_peers() {
 
 #[test]
 fn detects_injected_bugs() {
+    let _bugs = inject([Bug::Unguarded]);
     for (bug, name) in [(Bug::SkipPartitions, "skips"), (Bug::DropEarly, "drops early")] {
         let finds = |seed: &u64| history(*seed, size(*seed), 8, Some(bug)).is_err();
         assert!((0..SEEDS).any(|seed| finds(&seed)), "{name} was not found");
+    }
+}
+
+#[test]
+fn a_package_refuses_an_early_drop() {
+    let _bugs = inject([Bug::GuardsAsPackaged]);
+    for seed in 0..3 {
+        assert_eq!(history(seed, size(seed), 8, Some(Bug::DropEarly)), Ok(()), "seed {seed}");
     }
 }
 

@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 
 use protocol_base::fault_injection::Bug;
+use protocol_base::invariant::{BrokenInvariant, guard};
 use protocol_base::limits::{REPAIR_CONFIRMED_FOR, REPAIR_CONFIRMED_MAX};
 use protocol_base::placement::Partition;
 use protocol_base::topology::Epoch;
@@ -79,6 +80,8 @@ pub enum KeepReason {
     Unconfirmed(PeerId),
     /// Too few members of the replica set are online.
     TooFew,
+    /// The evidence failed its check.
+    Unsafe(BrokenInvariant),
 }
 
 /// Decides whether this peer may delete all rows of a partition.
@@ -122,7 +125,36 @@ pub fn may_drop(
     if holders.len() < placement.topology().copies().get() {
         return Err(KeepReason::TooFew);
     }
-    Ok(DropEvidence { epoch, stamp, holders, until })
+    let evidence = DropEvidence { epoch, stamp, holders, until };
+    guard_drop(view, partition, confirmations, &evidence).map_err(KeepReason::Unsafe)?;
+    Ok(evidence)
+}
+
+/// Asserts that the evidence rests on the confirmations of other peers, which must keep their replicas.
+fn guard_drop(
+    view: &View<'_>,
+    partition: Partition,
+    confirmations: &Confirmations,
+    evidence: &DropEvidence,
+) -> Result<(), BrokenInvariant> {
+    let placement = view.desired.placement();
+    let is_keeper = |peer: &PeerId| *peer != view.own && placement.is_replica(partition, *peer);
+    guard(
+        evidence.holders.iter().all(is_keeper),
+        "a surplus replica relies only on assigned peers",
+    )?;
+    let has_confirmed = |peer: &PeerId| {
+        let confirmed = confirmations.by.get(&partition).and_then(|by| by.get(peer));
+        confirmed.is_some_and(|(stamp, asked)| {
+            *stamp == evidence.stamp && evidence.until <= asked.after(REPAIR_CONFIRMED_FOR)
+        })
+    };
+    guard(
+        confirmations.epoch == evidence.epoch
+            && evidence.holders.len() >= placement.topology().copies().get()
+            && evidence.holders.iter().all(has_confirmed),
+        "a surplus replica is dropped only after the assigned peers confirm theirs",
+    )
 }
 
 #[cfg(test)]

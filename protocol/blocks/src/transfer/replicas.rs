@@ -6,6 +6,7 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol_base::fault_injection::{Bug, Bugs};
+use protocol_base::invariant::{BrokenInvariant, guard};
 use protocol_base::limits::{PUT_ATTEMPTS_MAX, PUT_RETRY_PAUSE};
 use protocol_base::topology::ReplicaCount;
 use protocol_base::{Cid, Fault, Instant, Kind, PeerId};
@@ -345,6 +346,16 @@ impl BlockReplicas {
             }
         }
         zones_stored.len() >= quorum.min(zones_left.len())
+    }
+
+    /// Asserts what the acknowledgement of a block promises.
+    pub(super) fn guard_quorum(&self, rule: &WritePolicy) -> Result<(), BrokenInvariant> {
+        let holders: BTreeSet<PeerId> = self.stored_peers().collect();
+        let has_quorum = holders.len() >= rule.replicas.write_quorum();
+        guard(
+            has_quorum || (self.is_degraded && self.slots.len() == 2 && !holders.is_empty()),
+            "an acknowledged block has a write quorum of distinct peers",
+        )
     }
 
     /// Returns whether a write quorum holds the block, and no put is expected except to `peers`.

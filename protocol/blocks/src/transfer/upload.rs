@@ -372,6 +372,9 @@ impl Upload {
         out.extend(targets.into_iter().map(|peer| UploadOutput::Put { cid, peer }));
         // Durability is permanent: a zone that becomes available again must not revoke it.
         if copies.late_since.is_none() && copies.is_durable(now, &self.rule, &self.avoided) {
+            if let Err(broken) = copies.guard_quorum(&self.rule) {
+                return self.fail(broken.into(), out);
+            }
             copies.late_since = Some(now);
         }
         if copies.late_since.is_some() {

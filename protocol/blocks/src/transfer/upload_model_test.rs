@@ -340,7 +340,17 @@ fn acknowledged_blocks_have_a_quorum_under_any_faults() {
 }
 
 #[test]
+fn a_package_acknowledges_no_replica_that_was_counted_twice() {
+    let _bugs = inject([Bug::GuardsAsPackaged]);
+    for seed in 0..100 {
+        let broken = run(seed, true).err().filter(|broken| broken.ends_with(" holders"));
+        assert_eq!(broken, None, "seed {seed}");
+    }
+}
+
+#[test]
 fn detects_a_replica_counted_twice() {
+    let _bugs = inject([Bug::Unguarded]);
     let mut found = 0;
     for seed in 0..300 {
         let Err(broken) = run(seed, true) else { continue };

@@ -49,7 +49,7 @@ fn the_oracle_finds_each_injected_bug() {
         (Bug::DeleteUncopied, Violation::DestroyedUncopyable),
         (Bug::DeleteUncopied, Violation::DeletedOnlyName),
     ] {
-        let _injected = inject([bug]);
+        let _injected = inject([bug, Bug::Unguarded]);
         assert!((0..SEEDS).any(|seed| simulate(seed) == Err(expected)), "{bug:?} {expected:?}");
     }
 }

@@ -149,6 +149,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             awaits_more: &|count| now.is_some_and(|now| agenda.awaits_more(count, now)),
         };
         let planned = plan(view, &context);
+        planned.refused.iter().for_each(|(path, broken)| agenda.fail(path, (*broken).into()));
         if let Some(now) = now {
             agenda.note_related(planned.related.len(), now);
         }

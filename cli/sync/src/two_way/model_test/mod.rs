@@ -128,6 +128,13 @@ fn a_kill_at_each_step_of_a_sync_loses_nothing() {
 }
 
 #[test]
+#[should_panic(expected = "broken invariant: a two-way sync deletes only synced content")]
+fn a_deletion_that_beats_an_edit_stops_at_its_invariant() {
+    let _bugs = inject([Bug::DeletionBeatsEdit]);
+    (0..SEARCH_SEEDS).for_each(|seed| drop(simulate(seed, false, random_edits)));
+}
+
+#[test]
 #[ignore = "long"]
 fn the_oracle_finds_each_injected_bug() {
     let cases: [(Bug, Violation, History); _] = [
@@ -142,7 +149,7 @@ fn the_oracle_finds_each_injected_bug() {
     ];
     for (bug, expected, history) in cases {
         let has_one_writer = expected != Violation::LostContent;
-        let injected = inject([bug]);
+        let injected = inject([bug, Bug::Unguarded]);
         let seed = (0..SEARCH_SEEDS).find(|seed| {
             simulate(*seed, has_one_writer, history).is_err_and(|(found, _)| found == expected)
         });

@@ -12,6 +12,7 @@ use node_runtime::env::Env;
 use node_services::calls::{DistributeFragments, Held, MeasureBlock};
 use protocol_base::erasure::{Coding, Fragment};
 use protocol_base::fault_injection::Bug;
+use protocol_base::invariant::guard;
 use protocol_base::limits::BLOCK_REQUEST_TIMEOUT;
 use protocol_base::wire::{BlockOutcome, Class};
 use protocol_base::{Cid, Fault, Instant, Kind, OwnerId, PeerId};
@@ -115,10 +116,15 @@ impl<E: Env> FragmentWrite<E> {
             .zip(lacking)
             .filter_map(|(peer, lacks)| lacks.then_some(*peer))
             .collect();
+        let held = holders.len() - missing.len();
         let needed = self.key.class().coding().map_or(1, Coding::needed);
         if context.bugs.has(Bug::AckBeforeFragments) {
             missing.truncate(needed);
         }
+        guard(
+            held + missing.len() == holders.len() && holders.len() >= needed,
+            "an acknowledged leaf has a fragment on every holder",
+        )?;
         let own = context.peers.view().own();
         // More than `k` fragments are larger than the leaf itself.
         let may_delegate =

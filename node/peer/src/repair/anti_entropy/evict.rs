@@ -14,7 +14,7 @@ use protocol_base::topology::Topology;
 use protocol_base::{Fault, Instant, PeerId};
 use protocol_blocks::repair::{Bucket, Confirmations, DropEvidence, KeepReason, may_drop};
 use protocol_metadata::metadata::query;
-use tracing::debug;
+use tracing::{debug, error};
 
 use super::inventory::{Inventory, InventorySnapshot};
 use super::server::ResponseGate;
@@ -157,6 +157,7 @@ impl<'a> SurplusPartitions<'a> {
                     reasons.push(evidence);
                 }
                 Err(KeepReason::Unconfirmed(_)) => outcome.is_open = true,
+                Err(KeepReason::Unsafe(broken)) => error!(err = %broken, "surplus replicas kept"),
                 // These depend on membership and liveness, and a change there triggers its own
                 // round.
                 Err(KeepReason::Member | KeepReason::StandsIn | KeepReason::TooFew) => {}

@@ -13,6 +13,7 @@ use node_runtime::env::Env;
 use node_services::meta::Freshness;
 use protocol_base::erasure::StorageClass;
 use protocol_base::fault_injection::Bug;
+use protocol_base::invariant::guard;
 use protocol_base::wire::Class;
 use protocol_base::{Cid, Fault, Kind, OwnerId, PeerId};
 use protocol_blocks::repair::{ContentRoots, DagWalk, Restore};
@@ -243,11 +244,15 @@ async fn store<E: Env>(
         let mut missing =
             claim_on_holders(&context.objects, owner, keys, OrSubstitutes, Class::Background)
                 .await?;
+        let is_confirmed = missing.is_empty();
         if context.bugs.has(Bug::ReleaseEarly) {
             missing.retain(|(key, peer)| !is_spare(context, key, *peer));
         }
         if missing.is_empty() {
-            return Ok(());
+            return Ok(guard(
+                is_confirmed,
+                "a conversion releases the old form only when the new one is whole",
+            )?);
         }
         if round == JOB_ROUNDS_MAX {
             break;

@@ -59,7 +59,7 @@ pub use public_bucket::{
 };
 pub use quota::{check_size, is_counting_usage, user_history, user_quota, user_usage};
 pub use s3_key::{S3Key, s3_access_key, s3_key};
-pub use upload::{UploadState, is_upload_of, upload_state};
+pub use upload::{UploadState, guard_collection, is_upload_of, upload_state};
 pub use user::{
     is_valid, token, tokens, user, user_ignoring_case, user_names, user_of_token, users,
 };

@@ -1,6 +1,7 @@
 //! Decides whether an upload's blocks may be freed, and who owns a multi-request upload.
 
 use protocol_base::OwnerId;
+use protocol_base::invariant::{BrokenInvariant, guard};
 
 use crate::metadata::actor::Actor;
 use crate::metadata::keys;
@@ -50,6 +51,26 @@ pub fn upload_state(source: &dyn Source, upload: OwnerId) -> Result<UploadState,
         Liveness::Dead if super::gc_paused(source)? => UploadState::InProgress,
         Liveness::Dead => UploadState::Dead,
     })
+}
+
+/// Asserts, from the rows themselves, that garbage collection may free these uploads' blocks.
+/// Cost: up to four reads for each.
+pub fn guard_collection(
+    source: &dyn Source,
+    uploads: &[OwnerId],
+) -> Result<Result<(), BrokenInvariant>, SourceError> {
+    let has = |key: Vec<u8>| source.get(&key).map(|value| value.is_some());
+    let (mut is_referenced, mut is_open) = (false, false);
+    for &upload in uploads {
+        is_referenced |= has(keys::upload(upload))?;
+        is_open |= !has(keys::tombstone(upload))?
+            && (has(keys::lease(&LeaseId::Upload(upload)))?
+                || has(keys::session(session_of(upload)))?);
+    }
+    let is_paused = !uploads.is_empty() && super::gc_paused(source)?;
+    Ok(guard(!is_referenced, "a collected upload has no version, pin or part")
+        .and(guard(!is_open, "a collected upload has ended"))
+        .and(guard(!is_paused, "nothing is collected while collection is paused")))
 }
 
 /// Returns whether a multi-request upload is in progress and belongs to `actor`, rather than to a
