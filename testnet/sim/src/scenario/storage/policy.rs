@@ -153,11 +153,8 @@ impl View {
         }
     }
 
-    /// Returns whether a path grant gives access, and no rule denies it to the sender or the giver.
-    pub(super) fn is_shared(&self, sender: Sender<'_>, name: &ObjectName, needed: Access) -> bool {
-        let Some((user, bucket)) = sender.user.zip(self.buckets.get(&name.bucket)) else {
-            return false;
-        };
+    /// Returns the path grants that give a user access to an object, whatever the policy denies.
+    fn grants_of(&self, user: &UserName, name: &ObjectName, needed: Access) -> Vec<&PathGrant> {
         let grants = self.path_grants.values().filter(|grant| {
             self.receives(user, grant)
                 && covers(grant, name)
@@ -165,6 +162,23 @@ impl View {
                 && !self.missing_grants.contains(&grant.id)
                 && self.granted(&grant.giver, &name.bucket) >= Some(needed)
         });
+        grants.collect()
+    }
+
+    /// Returns whether the sender reads an object's history only as the editor of a share.
+    pub(super) fn has_shared_history(&self, sender: Sender<'_>, name: &ObjectName) -> bool {
+        let Some(user) = sender.user else { return false };
+        !self.grants_of(user, name, Access::Write).is_empty()
+            && !self.reads_bucket(sender, &name.bucket)
+            && !self.buckets[&name.bucket].has_rule(false, sender, Verb::Read, name.key.as_str())
+    }
+
+    /// Returns whether a path grant gives access, and no rule denies it to the sender or the giver.
+    pub(super) fn is_shared(&self, sender: Sender<'_>, name: &ObjectName, needed: Access) -> bool {
+        let Some((user, bucket)) = sender.user.zip(self.buckets.get(&name.bucket)) else {
+            return false;
+        };
+        let grants = self.grants_of(user, name, needed).into_iter();
         let pairs: BTreeSet<_> = grants.map(|grant| (&grant.recipient, &grant.giver)).collect();
         let verb = if needed == Access::Read { Verb::Read } else { Verb::Write };
         let is_denied = |user: &UserName| {
@@ -199,10 +213,15 @@ impl View {
         self.may_read_unshared(sender, name) || self.is_shared(sender, name, Access::Read)
     }
 
-    pub(super) fn may_read_unshared(&self, sender: Sender<'_>, name: &ObjectName) -> bool {
-        let is_granted = self.has(sender, &name.bucket, Access::Read)
+    /// Returns whether the sender may read a bucket without a share or a policy.
+    pub(super) fn reads_bucket(&self, sender: Sender<'_>, bucket: &BucketName) -> bool {
+        self.has(sender, bucket, Access::Read)
             || (sender.user.is_some_and(|user| self.is_unrestricted(user))
-                && !self.private_buckets.contains(&name.bucket));
+                && !self.private_buckets.contains(bucket))
+    }
+
+    pub(super) fn may_read_unshared(&self, sender: Sender<'_>, name: &ObjectName) -> bool {
+        let is_granted = self.reads_bucket(sender, &name.bucket);
         self.may(sender, Verb::Read, (&name.bucket, name.key.as_str()), is_granted)
     }
 

@@ -40,9 +40,8 @@ impl Seen {
             }
             let sender = Sender { user: Some(user), context: principal.context() };
             for name in view.objects.keys().filter(|it| view.is_shared(sender, it, Access::Write)) {
-                if view.buckets[&name.bucket].access.policy.iter().all(|rule| rule.is_deny)
+                if view.has_shared_history(sender, name)
                     && let Some(rights) = principal.rights(state, &name.bucket)?
-                    && rights.base_access().is_none()
                 {
                     let history = SharedHistory::new(state, &rights);
                     let all = query::versions(&history, &name.bucket, &name.key, None, usize::MAX)?;

@@ -8,7 +8,7 @@ use protocol_metadata::metadata::{
 };
 
 use super::{Change, files, trash};
-use crate::scenario::storage::policy::{Sender, covers};
+use crate::scenario::storage::policy::Sender;
 use crate::scenario::storage::view::upload_of;
 
 /// Every removed version has a cause, and no other version changes its content.
@@ -101,16 +101,17 @@ fn fill_history<'a>(
 fn moved_history(change: &Change<'_>) -> Result<(), String> {
     let Op::Move { from, to, .. } = &change.command.op else { return Ok(()) };
     let sender = Sender::of(&change.command.actor, change.context);
-    let is_recipient = !change.before.has(sender, &from.bucket, Access::Write)
-        && change.before.path_grants.values().any(|grant| covers(grant, from));
+    let before = change.before;
     // A policy can let a recipient write outside the share in the same bucket.
-    let leaves_share = is_recipient
-        && (from.bucket != to.bucket || !change.before.is_shared(sender, to, Access::Write));
-    let reads = |user: &UserName, name| {
-        change.before.has(Sender { user: Some(user), ..sender }, name, Access::Read)
-            || (change.before.is_unrestricted(user)
-                && !change.before.private_buckets.contains(name))
+    let leaves_share = if from.bucket == to.bucket {
+        before.has_shared_history(sender, from) && !before.has_shared_history(sender, to)
+    } else {
+        before.has_shared_history(sender, from)
+            || (before.is_shared(sender, from, Access::Write)
+                && !before.may_write_unshared(sender, from, false))
     };
+    let reads =
+        |user: &UserName, name| before.reads_bucket(Sender { user: Some(user), ..sender }, name);
     let gains_reader =
         change.before.users.keys().any(|it| reads(it, &to.bucket) && !reads(it, &from.bucket));
     for (rank, old) in change.before.versions(from).iter().enumerate() {
@@ -135,11 +136,7 @@ fn moved_history(change: &Change<'_>) -> Result<(), String> {
         };
         let is_taken =
             change.after.version(from, number).is_none() && !is_displaced(change, from, old);
-        if leaves_share
-            && is_taken
-            && !old.object.is_delete_marker()
-            && change.before.buckets[&from.bucket].access.policy.is_empty()
-        {
+        if leaves_share && is_taken && !old.object.is_delete_marker() {
             return Err(format!("a recipient took version {number} of {from:?} from its owner"));
         }
         let is_surplus = fill_history(change, to, change.after.versions(to).iter())

@@ -117,6 +117,7 @@ operations! {
     1 path_grants::replace_granted,
     1 path_grants::revoke_path_grant,
     3 path_grants::use_path_grant,
+    2 path_grants::leave_share,
     2 path_grants::move_granted,
     2 path_grants::delete_granted,
     1 path_grants::remove_sharing_user,

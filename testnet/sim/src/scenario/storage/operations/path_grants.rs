@@ -16,10 +16,11 @@ use protocol_metadata::metadata::{
 };
 
 use super::drives::{delete, rename, with_key, write};
+use super::settings::apply_policy;
 use crate::properties::Property;
 use crate::scenario::storage::checks::recipients::{given, held_by};
 use crate::scenario::storage::client::Client;
-use crate::scenario::storage::policy::{Sender, covers};
+use crate::scenario::storage::policy::{Rule, Sender, Verb, When, covers};
 
 /// Draws an object that exists.
 fn pick_file(client: &mut Client) -> Result<ObjectName, Fault> {
@@ -121,6 +122,36 @@ pub(super) async fn use_path_grant(mut client: Client) -> Result<(), Fault> {
         2 => delete(&client, &actor, &file).await,
         _ => write(&client, &actor, &file, bytes).await,
     }
+}
+
+/// Has a recipient save a file, and move it to a folder of the same bucket that a policy opens to them.
+pub(super) async fn leave_share(mut client: Client) -> Result<(), Fault> {
+    let view = Arc::clone(&client.view);
+    let bucket = pick_file(&mut client)?.bucket;
+    let is_outsider = |user: &&UserName| {
+        !view.reads_bucket(Sender { user: Some(user), context: &client.context }, &bucket)
+    };
+    let outsiders = Vec::from_iter(view.users.keys().filter(is_outsider).cloned());
+    let user = client.pick(outsiders)?;
+    let (owner, recipient) = (client.actor(&bucket, Access::Manage)?, Actor::User(user.clone()));
+    let folder =
+        ObjectName { bucket: bucket.clone(), key: "team/".parse().expect("the key is valid") };
+    let file = with_key(&folder, "team/plan");
+    let bytes = client.content();
+    write(&client, &owner, &file, bytes).await?;
+    let share = PathGrantOp::Set {
+        bucket: bucket.clone(),
+        key: folder.key,
+        recipient: Recipient::User(user.clone()),
+        access: Access::Write,
+    };
+    client.commit(owner, share.into(), None).await?;
+    let bytes = client.content();
+    write(&client, &recipient, &file, bytes).await?;
+    let (verb, prefix) = (Verb::Write, "logs/".to_owned());
+    let rule = Rule { is_deny: false, user: Some(user), verb, prefix, when: When::Always };
+    apply_policy(&mut client, bucket, vec![rule]).await?;
+    rename(&client, &recipient, &file, &with_key(&file, "logs/plan")).await
 }
 
 /// Renames a shared file or folder.

@@ -65,11 +65,19 @@ fn rule(client: &mut Client) -> Result<Rule, Fault> {
 pub(super) async fn set_policy(mut client: Client) -> Result<(), Fault> {
     let (name, count) = (client.bucket()?, client.pick(0..5)?);
     let rules: Vec<Rule> = (0..count).map(|_| rule(&mut client)).collect::<Result<_, _>>()?;
+    apply_policy(&mut client, name, rules).await
+}
+
+pub(super) async fn apply_policy(
+    client: &mut Client,
+    name: BucketName,
+    rules: Vec<Rule>,
+) -> Result<(), Fault> {
     let parsed = (!rules.is_empty()).then(|| {
         let document = document(&name, &rules);
         (policy::parse(&document, &name).expect("the policy is valid"), document)
     });
-    set(&mut client, name, BucketSetting::Policy(parsed), |access| access.policy == rules).await
+    set(client, name, BucketSetting::Policy(parsed), |access| access.policy == rules).await
 }
 
 pub(super) async fn set_public_access(mut client: Client) -> Result<(), Fault> {

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use protocol_base::fault_injection::{Bug, Bugs};
+
 use crate::metadata::apply::step::{Step, Stop};
 use crate::metadata::feature;
 use crate::metadata::keys;
@@ -66,7 +68,9 @@ impl Step<'_> {
         let history = SharedHistory::new(&self.draft, &rights);
         let is_limited = !history.starts(from.key.as_str())?.is_empty();
         Ok(if to.bucket == from.bucket {
-            is_limited && history.starts(to.key.as_str())?.is_empty()
+            is_limited
+                && history.starts(to.key.as_str())?.is_empty()
+                && !Bugs::injected().has(Bug::TakeSharedHistory)
         } else {
             is_limited || rights.edits_by_share(from.key.as_str())
         })
