@@ -55,6 +55,27 @@ pub struct StoredVersion {
     pub is_latest: bool,
 }
 
+/// What this peer keeps of a remote catalog.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum CatalogState {
+    /// The entries of the last complete pull, if there was one.
+    Intact,
+    /// The same, but without their signed form. One pull is due, although they are current.
+    Unsigned,
+    /// Entries that an unfinished pull may have changed.
+    Partial,
+    /// The catalog does not fit, so only its summary is kept. This is the summary's version, once it is stored.
+    Summary(Option<CatalogVersion>),
+}
+
+/// A pull in progress.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct RunningPull {
+    pub(super) started_at: Instant,
+    /// The entry quota that it has reserved.
+    pub(super) reserved: u64,
+}
+
 /// One remote cluster in the registry.
 #[derive(Clone, Debug)]
 pub(super) struct ClusterState {
@@ -75,13 +96,10 @@ pub(super) struct ClusterState {
     /// When the catalog was first stored.
     pub(super) stored_since: Option<WallTime>,
     pub(super) used_at: Option<WallTime>,
-    pub(super) is_pulling: bool,
-    /// When the last pull started.
-    pub(super) pull_started_at: Instant,
+    pub(super) catalog: CatalogState,
+    pub(super) pull: Option<RunningPull>,
     /// Whether the last successful pull took too long.
     pub(super) is_slow: bool,
-    /// The entry quota reserved for the pull in progress.
-    pub(super) reserved: u64,
     /// Consecutive failed pulls.
     pub(super) failures: u32,
     /// Earliest time of the next pull.
@@ -93,18 +111,11 @@ pub(super) struct ClusterState {
     /// Pulls that received invalid data since the last success or ban.
     pub(super) violations: u32,
     pub(super) banned_until: Option<Instant>,
-    pub(super) is_too_large: bool,
-    /// The version of the stored summary. Only catalogs that do not fit have one.
-    pub(super) summary_version: Option<CatalogVersion>,
-    /// Whether an unfinished pull may have changed the stored entries.
-    pub(super) is_partial: bool,
     pub(super) preference: Option<Preference>,
     /// Whether the cluster publishes only to its friends, so its head must not be passed on.
     pub(super) is_private: bool,
     /// Since when a newer version than the stored one has been known, if that began in this process.
     pub(super) outdated_at: Option<Instant>,
-    /// Whether one pull is due although the entries are current, to get their signed form.
-    pub(super) wants_copy: bool,
     /// Whether the entries came from a holder, under a head that was already old.
     pub(super) is_origin_unseen: bool,
 }
@@ -124,24 +135,43 @@ impl ClusterState {
             current_at: None,
             stored_since: None,
             used_at: None,
-            is_pulling: false,
-            pull_started_at: now,
+            catalog: CatalogState::Intact,
+            pull: None,
             is_slow: false,
-            reserved: 0,
             failures: 0,
             next_pull_at: now,
             cost_repaid_at: now,
             throttled_until: now,
             violations: 0,
             banned_until: None,
-            is_too_large: false,
-            summary_version: None,
-            is_partial: false,
             preference: None,
             is_private: false,
             outdated_at: None,
-            wants_copy: false,
             is_origin_unseen: false,
+        }
+    }
+
+    pub(super) const fn is_pulling(&self) -> bool {
+        self.pull.is_some()
+    }
+
+    pub(super) fn reserved(&self) -> u64 {
+        self.pull.map_or(0, |pull| pull.reserved)
+    }
+
+    pub(super) const fn is_too_large(&self) -> bool {
+        matches!(self.catalog, CatalogState::Summary(_))
+    }
+
+    pub(super) const fn has_summary(&self) -> bool {
+        matches!(self.catalog, CatalogState::Summary(Some(_)))
+    }
+
+    /// Returns the version whose entries are stored, and nothing else.
+    pub(super) const fn complete_version(&self) -> Option<CatalogVersion> {
+        match self.catalog {
+            CatalogState::Intact | CatalogState::Unsigned => self.stored_version,
+            CatalogState::Partial | CatalogState::Summary(_) => None,
         }
     }
 
@@ -150,7 +180,7 @@ impl ClusterState {
     }
 
     pub(super) const fn has_evictable_entries(&self) -> bool {
-        self.stored_entries > 0 && !self.is_pulling && !self.is_preferred()
+        self.stored_entries > 0 && !self.is_pulling() && !self.is_preferred()
     }
 
     /// Sets the preference, and retries a pull that may succeed because of it.
@@ -159,7 +189,9 @@ impl ClusterState {
             self.is_private = *is_private;
         }
         if preference.is_some() && (!self.is_preferred() || self.failures > 0) {
-            self.summary_version = None;
+            if self.is_too_large() {
+                self.catalog = CatalogState::Summary(None);
+            }
             self.next_pull_at = now.max(self.throttled_until);
         }
         self.preference = preference;
@@ -185,7 +217,7 @@ impl ClusterState {
         }
         // A new head suggests that the cluster is reachable again, but must not trigger a retry
         // every time. A summary is refetched early only if the catalog has halved.
-        let may_pull = !self.is_too_large || head.entries < self.head.entries / 2;
+        let may_pull = !self.is_too_large() || head.entries < self.head.entries / 2;
         if may_pull && self.failures > 0 {
             self.next_pull_at = self.next_pull_at.min(now.after(CATALOG_RETRY_HEARD));
         } else if may_pull && self.head.version != head.version {
@@ -195,7 +227,9 @@ impl ClusterState {
         self.next_pull_at = self.next_pull_at.max(self.throttled_until);
         if self.stored_version == Some(self.head.version) && self.head.version != head.version {
             self.outdated_at = Some(now);
-            self.is_partial |= self.is_pulling;
+            if self.is_pulling() && !self.is_too_large() {
+                self.catalog = CatalogState::Partial;
+            }
         }
         (self.head, self.signed, self.last_seen) = (head, signed, now);
         self.is_origin_unseen = false;
@@ -203,12 +237,17 @@ impl ClusterState {
 
     /// Returns whether the stored entries, or the summary of an oversized catalog, are outdated.
     pub(super) fn is_behind(&self) -> bool {
-        let known = if self.is_too_large { self.summary_version } else { self.stored_version };
+        let known = match self.catalog {
+            CatalogState::Summary(version) => version,
+            CatalogState::Intact | CatalogState::Unsigned | CatalogState::Partial => {
+                self.stored_version
+            }
+        };
         known < Some(self.head.version)
     }
 
     pub(super) fn needs_pull(&self) -> bool {
-        self.is_behind() || self.wants_copy
+        self.is_behind() || self.catalog == CatalogState::Unsigned
     }
 
     /// Returns the consecutive failures, forgiving one if local users have used the cluster.
@@ -221,7 +260,7 @@ impl ClusterState {
     pub(super) const fn is_unproven(&self) -> bool {
         self.failures_counted() > 0
             || self.is_slow
-            || self.stored_version.is_none() && self.summary_version.is_none()
+            || self.stored_version.is_none() && !self.has_summary()
     }
 
     /// Returns whether the cluster is in its trial period and no local user has used it.
@@ -234,7 +273,7 @@ impl ClusterState {
     /// Returns the quota that must be free before the catalog is copied. One that did not fit needs
     /// a margin, or a catalog near the limit would be copied in full again and again.
     pub(super) const fn required_capacity(&self) -> u64 {
-        let more = if self.is_too_large { self.head.entries / 8 } else { 0 };
+        let more = if self.is_too_large() { self.head.entries / 8 } else { 0 };
         self.head.entries.saturating_add(more)
     }
 
@@ -246,8 +285,7 @@ impl ClusterState {
     /// Returns whether the cluster has data stored here and is not long silent, which protects it
     /// from eviction by an unknown cluster.
     pub(super) fn is_active(&self, now: Instant) -> bool {
-        (self.stored_entries > 0 || self.summary_version.is_some())
-            && now.since(self.last_seen) < CATALOG_KEPT
+        (self.stored_entries > 0 || self.has_summary()) && now.since(self.last_seen) < CATALOG_KEPT
     }
 
     /// Records that the cluster's entries were deleted.
@@ -283,7 +321,7 @@ impl ClusterState {
         let is_silent = is_down || now.since(self.last_seen) > silent;
         let reach = match self {
             _ if self.is_banned(now) => Reachability::Banned,
-            Self { is_too_large: true, .. } if !is_silent => Reachability::TooLarge,
+            Self { catalog: CatalogState::Summary(_), .. } if !is_silent => Reachability::TooLarge,
             Self { failures: 0, .. } if !is_silent => Reachability::Reached,
             _ => Reachability::Unreached,
         };

@@ -8,6 +8,7 @@ use protocol_base::{ClusterId, Instant, WallTime};
 
 use super::CatalogRegistry;
 use crate::catalog::CatalogVersion;
+use crate::catalog::state::CatalogState;
 
 /// What this peer knows about a remote catalog, as far as serving its copy depends on it. A blocked
 /// cluster is not in the registry, so it has no holding.
@@ -51,7 +52,7 @@ impl CatalogRegistry {
             heard_at: state.head.issued,
             stored: state.stored_version,
             is_public: !state.is_private && !state.head.is_closing(),
-            is_fetching: state.is_behind() && state.failures == 0 && !state.is_too_large,
+            is_fetching: state.is_behind() && state.failures == 0 && !state.is_too_large(),
             outdated_at: state.outdated_at,
         })
     }
@@ -65,8 +66,9 @@ impl CatalogRegistry {
     /// The pull waits until the network is up.
     pub fn want_copies(&mut self, now: Instant, has_copy: impl Fn(ClusterId) -> bool) {
         for (cluster, state) in &mut self.states {
-            if !state.is_behind() && !state.head.is_closing() && !has_copy(*cluster) {
-                state.wants_copy = true;
+            let is_current = state.complete_version() >= Some(state.head.version);
+            if is_current && !state.head.is_closing() && !has_copy(*cluster) {
+                state.catalog = CatalogState::Unsigned;
                 state.next_pull_at = now.after(CATALOG_REFRESH);
             }
         }

@@ -52,7 +52,7 @@ impl CatalogRegistry {
                 "a cluster has the preference that the registry was given"
             );
             invariant!(
-                state.reserved <= self.limits.entries_of_one.min(self.limits.entries),
+                state.reserved() <= self.limits.entries_of_one.min(self.limits.entries),
                 "a reservation is within the quotas"
             );
             state.check_invariants();
@@ -62,15 +62,10 @@ impl CatalogRegistry {
 
 impl ClusterState {
     fn check_invariants(&self) {
-        invariant!(self.is_pulling || self.reserved == 0, "only a pull in progress reserves quota");
-        invariant!(!self.is_too_large || self.reserved == 0, "a summary reserves no quota");
+        invariant!(!self.is_too_large() || self.reserved() == 0, "a summary reserves no quota");
         invariant!(
-            !self.is_pulling || !self.is_behind() || self.is_partial,
+            !self.is_pulling() || !self.is_behind() || self.complete_version().is_none(),
             "an outdated catalog is partial during its pull"
-        );
-        invariant!(
-            self.summary_version.is_none() || self.is_too_large,
-            "only a catalog that does not fit has a summary"
         );
         invariant!(
             self.forwarded_version <= Some(self.head.version),

@@ -22,7 +22,7 @@ use protocol_base::{ClusterId, Instant, WallTime, invariant};
 use super::head::is_expired;
 use super::pace::silent_after;
 use super::relay::{Latest, Relay, TokenBucket};
-use super::state::{ClusterState, ClusterStatus};
+use super::state::{CatalogState, ClusterState, ClusterStatus};
 use super::{Allowance, CatalogError, CatalogVersion, ClusterRecord, Head, Heads};
 
 pub use holding::Holding;
@@ -121,7 +121,9 @@ impl CatalogRegistry {
         (state.stored_version, state.stored_entries) = (record.version, record.held);
         state.current_at = record.current_at;
         (state.stored_since, state.used_at) = (record.since, record.used_at);
-        state.is_partial = state.is_behind();
+        if state.is_behind() {
+            state.catalog = CatalogState::Partial;
+        }
         state.prefer(now, preference);
         if state.stored_entries > 0 && !is_indexed {
             state.forget_entries();
@@ -151,7 +153,7 @@ impl CatalogRegistry {
         let is_overdue = now.since(state.last_seen) > CATALOG_REFRESH + CATALOG_HEAD_PAUSE;
         if is_overdue && state.head.version == head.version {
             state.last_seen = now;
-            if !state.is_behind() && !state.is_partial {
+            if state.complete_version() >= Some(head.version) {
                 state.current_at = state.current_at.and(Some(wall));
             }
             self.changed.insert(head.cluster());
@@ -261,7 +263,7 @@ impl CatalogRegistry {
     /// latest newcomer whose guaranteed time is over.
     fn evict_one(&mut self, now: Instant, wall: WallTime) -> bool {
         let idle =
-            || self.states.iter().filter(|(_, state)| !state.is_pulling && !state.is_preferred());
+            || self.states.iter().filter(|(_, state)| !state.is_pulling() && !state.is_preferred());
         let least =
             idle().min_by_key(|(_, it)| (it.is_active(now), it.used_at.is_some(), it.last_seen));
         // An attacker with many ids must neither evict active clusters nor lock others out by
@@ -287,7 +289,7 @@ impl CatalogRegistry {
     /// former friends that publish only to their friends.
     pub fn expire(&mut self, wall: WallTime) {
         let has_gone = |state: &ClusterState| {
-            let is_kept = state.is_pulling || state.is_preferred();
+            let is_kept = state.is_pulling() || state.is_preferred();
             !is_kept && (state.head.has_expired(wall) || state.is_private)
         };
         for (cluster, state) in self.states.extract_if(.., |_, state| has_gone(state)) {
@@ -348,7 +350,7 @@ impl CatalogRegistry {
     /// fit.
     #[must_use]
     pub fn is_too_large(&self, cluster: ClusterId) -> bool {
-        self.states.get(&cluster).is_some_and(|state| state.is_too_large)
+        self.states.get(&cluster).is_some_and(ClusterState::is_too_large)
     }
 
     /// Returns the status of every tracked cluster, in id order.

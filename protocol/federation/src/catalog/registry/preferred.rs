@@ -58,7 +58,7 @@ impl CatalogRegistry {
     #[must_use]
     pub fn stored_versions(&self) -> BTreeMap<ClusterId, StoredVersion> {
         let stored = self.states.iter().filter_map(|(cluster, state)| {
-            let version = state.stored_version.filter(|_| !state.is_partial)?;
+            let version = state.complete_version()?;
             Some((*cluster, StoredVersion { version, is_latest: !state.is_behind() }))
         });
         stored.collect()

@@ -14,7 +14,7 @@ use protocol_base::{ClusterId, Instant, WallTime, invariant};
 use super::CatalogRegistry;
 use crate::catalog::eviction::{StoredCatalog, choose_victims};
 use crate::catalog::pace::silent_after;
-use crate::catalog::state::ClusterState;
+use crate::catalog::state::{CatalogState, ClusterState, RunningPull};
 use crate::catalog::{CatalogVersion, PublicKey};
 
 const TRACKED: &str = "a cluster stays in the registry while it is due, pulled or evicted";
@@ -64,8 +64,11 @@ impl CatalogRegistry {
     /// Returns the outdated catalogs that may be pulled. Unproven and locally unused clusters are
     /// left out while their respective concurrency limits are reached.
     fn waiting(&self) -> impl Iterator<Item = (ClusterId, &ClusterState)> {
-        let (preferred, others): (Vec<_>, Vec<_>) =
-            self.states.values().filter(|state| state.is_pulling).partition(|it| it.is_preferred());
+        let (preferred, others): (Vec<_>, Vec<_>) = self
+            .states
+            .values()
+            .filter(|state| state.is_pulling())
+            .partition(|it| it.is_preferred());
         let has_preferred_slot = preferred.len() < CATALOG_PULLS_MAX;
         let has_slot = others.len() < CATALOG_PULLS_MAX;
         let pulled = || others.iter();
@@ -74,7 +77,7 @@ impl CatalogRegistry {
         let waits = move |(_, state): &(&ClusterId, &ClusterState)| {
             let may = (trusts || !state.is_unproven()) && (is_free || state.used_at.is_some());
             let may = if state.is_preferred() { has_preferred_slot } else { may && has_slot };
-            may && !state.is_pulling && state.needs_pull()
+            may && !state.is_pulling() && state.needs_pull()
         };
         self.states.iter().filter(waits).map(|(cluster, state)| (*cluster, state))
     }
@@ -104,8 +107,8 @@ impl CatalogRegistry {
         // Do not evict a stored catalog for reservations that other pulls may never use.
         let aside = |state: &ClusterState| match (is_kept, state.is_unproven()) {
             (true, true) => 0,
-            (true, false) => state.reserved.min(state.head.entries),
-            (false, _) => state.reserved,
+            (true, false) => state.reserved().min(state.head.entries),
+            (false, _) => state.reserved(),
         };
         let others = self.states.iter().filter(|(other, _)| **other != cluster);
         let is_preferred = self.preferred.contains_key(&cluster);
@@ -158,10 +161,10 @@ impl CatalogRegistry {
         }
         for cluster in &evicted {
             if let Some(state) = self.states.get_mut(cluster).invariant(TRACKED) {
-                invariant!(!state.is_pulling, "a catalog is not evicted during its pull");
+                invariant!(!state.is_pulling(), "a catalog is not evicted during its pull");
                 state.next_pull_at = next;
                 // Queries go to the cluster instead, until its catalog changes and fits again.
-                state.is_too_large = true;
+                state.catalog = CatalogState::Summary(None);
                 state.forget_entries();
             }
         }
@@ -175,18 +178,23 @@ impl CatalogRegistry {
         let cluster = self.due(now)?;
         let room = self.limits.entries_of_one.min(self.room(cluster));
         let state = self.states.get_mut(&cluster).invariant(TRACKED)?;
-        invariant!(!state.is_pulling, "a cluster has at most one pull in progress");
+        invariant!(!state.is_pulling(), "a cluster has at most one pull in progress");
         invariant!(state.needs_pull(), "only an outdated catalog is pulled");
-        (state.is_pulling, state.pull_started_at) = (true, now);
-        state.is_partial |= state.is_behind();
-        state.is_too_large = state.required_capacity() > room;
+        let fits = state.required_capacity() <= room;
+        state.catalog = match state.catalog {
+            CatalogState::Summary(_) if !fits => state.catalog,
+            _ if !fits => CatalogState::Summary(None),
+            CatalogState::Unsigned if !state.is_behind() => CatalogState::Unsigned,
+            CatalogState::Intact
+            | CatalogState::Unsigned
+            | CatalogState::Partial
+            | CatalogState::Summary(_) => CatalogState::Partial,
+        };
         // Allow for growth during the pull. A much larger catalog must be declared in a head first.
         let some_more = state.head.entries / 4 + CATALOG_GROWTH;
         let entries_max = room.min(state.head.entries.saturating_add(some_more));
-        state.reserved = if state.is_too_large { 0 } else { entries_max };
-        if !state.is_too_large {
-            state.summary_version = None;
-        }
+        state.pull =
+            Some(RunningPull { started_at: now, reserved: if fits { entries_max } else { 0 } });
         Some(Pull {
             cluster,
             key: state.head.key,
@@ -194,7 +202,7 @@ impl CatalogRegistry {
             version: state.head.version.max(state.stored_version.unwrap_or_default()),
             entries: state.head.entries,
             entries_max,
-            is_too_large: state.is_too_large,
+            is_too_large: !fits,
             is_unproven: state.failures > 0 || state.is_unproven(),
         })
     }
@@ -217,10 +225,13 @@ impl CatalogRegistry {
         (held, taken): (Option<u64>, u64),
     ) {
         let Some(state) = self.states.get_mut(&cluster).invariant(TRACKED) else { return };
-        invariant!(state.is_pulling, "a pull ends once, after it has started");
-        (state.is_pulling, state.reserved, state.wants_copy) = (false, 0, false);
+        let pull = state.pull.take().invariant("a pull ends once, after it has started");
+        let Some(RunningPull { started_at, .. }) = pull else { return };
+        if state.catalog == CatalogState::Unsigned {
+            state.catalog = CatalogState::Intact;
+        }
         state.stored_entries = held.unwrap_or(state.stored_entries);
-        let took = now.since(state.pull_started_at);
+        let took = now.since(started_at);
         // Charge for each entry received, whatever the result, to limit the load from a constantly
         // changing catalog. A first copy is not a change, and must not delay the next one.
         let taken = u32::try_from(taken).unwrap_or(u32::MAX);
@@ -234,8 +245,8 @@ impl CatalogRegistry {
             PullOutcome::Complete { version, entries } => {
                 (state.stored_version, state.stored_entries, state.current_at) =
                     (Some(version), entries, Some(wall));
-                state.is_partial = false;
-                state.outdated_at = Some(state.pull_started_at).filter(|_| state.is_behind());
+                state.catalog = CatalogState::Intact;
+                state.outdated_at = Some(started_at).filter(|_| state.is_behind());
                 (state.failures, state.violations, state.banned_until) = (0, 0, None);
                 state.is_slow = took > CATALOG_SLOW + CATALOG_SLOW_ENTRY * taken;
                 // If the contact was behind the latest head, do not retry at once.
@@ -247,7 +258,7 @@ impl CatalogRegistry {
             }
             PullOutcome::Crowded => state.next_pull_at = now.after(SUMMARY_CROWDED_PAUSE),
             PullOutcome::Summed { version, bytes } => {
-                state.summary_version = Some(version);
+                state.catalog = CatalogState::Summary(Some(version));
                 (state.failures, state.violations, state.banned_until) = (0, 0, None);
                 state.is_slow =
                     took > CATALOG_SLOW + Duration::from_secs(bytes / SUMMARY_PART_BYTES as u64);
@@ -272,7 +283,7 @@ impl CatalogRegistry {
     /// Ends a pull without a result, because another member is still fetching the catalog.
     pub fn defer(&mut self, now: Instant, cluster: ClusterId, held: Option<u64>) {
         let Some(state) = self.states.get_mut(&cluster).invariant(TRACKED) else { return };
-        (state.is_pulling, state.reserved) = (false, 0);
+        state.pull = None;
         state.stored_entries = held.unwrap_or(state.stored_entries);
         state.next_pull_at = now.after(CATALOG_RETRY);
         self.changed.insert(cluster);
@@ -291,8 +302,8 @@ impl CatalogRegistry {
     /// Schedules another fetch of each summary that has been evicted.
     pub fn summaries_kept(&mut self, now: Instant, is_kept: impl Fn(ClusterId) -> bool) {
         for (cluster, state) in &mut self.states {
-            if state.summary_version.is_some() && !state.is_pulling && !is_kept(*cluster) {
-                state.summary_version = None;
+            if state.has_summary() && !state.is_pulling() && !is_kept(*cluster) {
+                state.catalog = CatalogState::Summary(None);
                 state.next_pull_at = now.after(SUMMARY_CROWDED_PAUSE);
             }
         }
