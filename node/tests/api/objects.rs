@@ -67,7 +67,10 @@ async fn download_names_and_preview_types_stay_text() {
         );
     }
     assert_eq!(get("type", "image/png").expect(200).await.header("content-type"), "image/png");
+    assert_eq!(get("text", "auto").expect(200).await.header("x-shoal-encoding"), "UTF-8");
+    assert_eq!(get("text", "latin1").expect(200).await.header("x-shoal-encoding"), "windows-1252");
     for (name, value) in [
+        ("text", "klingon"),
         ("download", "a\r\nb"),
         ("download", "../a"),
         ("type", "text/html"),

@@ -6,6 +6,9 @@ use utoipa::ToSchema;
 /// Present on a response to `GET text/{bucket}/{key}` if the document has more text than was kept.
 pub const TRUNCATED_HEADER: &str = "x-shoal-truncated";
 
+/// Names the encoding from which the `text` parameter has decoded a file.
+pub const ENCODING_HEADER: &str = "x-shoal-encoding";
+
 /// An excerpt of a document.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Snippet {

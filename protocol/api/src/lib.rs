@@ -90,8 +90,8 @@ pub use class_status::{ClassFacts, ClassStatus, CodedClass};
 pub use cluster::{Cluster, CreateInvite, Invite, Invited, Invites, Peer, SetPeer};
 pub use cluster_options::{ClusterOptions, SetClusterOptions};
 pub use contents::{
-    ContentCoverage, Indexing, RetriedPage, Snippet, SnippetMark, TRUNCATED_HEADER, TextInfo,
-    UnreadableFile, UnreadablePage,
+    ContentCoverage, ENCODING_HEADER, Indexing, RetriedPage, Snippet, SnippetMark,
+    TRUNCATED_HEADER, TextInfo, UnreadableFile, UnreadablePage,
 };
 pub use copies::{CopyCount, CopyReport, UploadMargin};
 pub use digest::{DigestAlgorithm, DigestError, parse_digests};

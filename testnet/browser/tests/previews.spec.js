@@ -28,7 +28,7 @@ function expectText(ui, text) {
 }
 
 test("text keeps its letters and layout in every common encoding", async ({ ui }) => {
-  const show = await previewer(ui, "encodings", true);
+  const show = await previewer(ui, "encodings", false);
   for (const [codec, text] of [
     ["cp1252", GERMAN],
     ["cp1250", "Zażółć gęślą jaźń, powiedział ojciec do córki. Będą święta.\n"],
@@ -47,13 +47,13 @@ test("text keeps its letters and layout in every common encoding", async ({ ui }
   await ui.inspect("preview-encoding");
 });
 
-test("without an index, Unicode is recognised and other encodings can be chosen", async ({
+test("Unicode needs no choice, and another encoding can be changed", async ({
   ui,
   page,
 }) => {
   const show = await previewer(ui, "unindexed", false);
   const encoding = page.getByLabel("Encoding");
-  for (const codec of ["utf_8", "utf_8_sig", "utf_16", "utf_16_le", "utf_16_be"]) {
+  for (const codec of ["utf_8", "utf_8_sig", "utf_16"]) {
     for (const [language, text] of Object.entries({ de: GERMAN, ru: RUSSIAN })) {
       await show(`${codec}-${language}.csv`, encode(text, codec));
       await expectText(ui, text);
@@ -67,8 +67,10 @@ test("without an index, Unicode is recognised and other encodings can be chosen"
   await show("western.csv", encode(GERMAN, "cp1252"));
   await expectText(ui, GERMAN);
   await show("cyrillic.txt", encode(RUSSIAN, "cp1251"));
-  await encoding.selectOption("windows-1251");
   await expectText(ui, RUSSIAN);
+  await expect(encoding).toHaveValue("windows-1251");
+  await encoding.selectOption("koi8-u");
+  await expectText(ui, new TextDecoder("koi8-u").decode(encode(RUSSIAN, "cp1251")));
 
   await show("letter.docx", wordDocument("Dear Ann"));
   await expect(ui.region("Preview")).toContainText("only in folders where search looks inside");

@@ -16,6 +16,7 @@ use super::conditions::Validators;
 use super::headers::insert;
 use super::params::Params;
 use super::problem::{self, Failure};
+use super::text_preview::TextPreview;
 use super::{Api, body};
 
 /// The Content Security Policy for stored content. It runs no scripts, submits no forms, loads nothing, and
@@ -75,6 +76,8 @@ pub(crate) struct Entity {
     /// Whether browsers may run the content. Only the website listener, which has no other content, sets
     /// this.
     pub(crate) is_runnable: bool,
+    /// Set if the response is the start of the content as text.
+    text: Option<TextPreview>,
 }
 
 impl Entity {
@@ -88,6 +91,7 @@ impl Entity {
             cache_control: "private, max-age=31536000, immutable",
             headers: Vec::new(),
             is_runnable: false,
+            text: None,
         }
     }
 
@@ -105,6 +109,7 @@ impl Entity {
             cache_control: "private, no-cache",
             headers: Vec::new(),
             is_runnable: false,
+            text: None,
         }
     }
 
@@ -125,8 +130,12 @@ impl Entity {
         Ok(self)
     }
 
-    /// Applies the `type` query parameter.
+    /// Applies the `text` and `type` query parameters.
     pub(crate) fn with_preview_type(self, params: &mut Params) -> Result<Self, Failure> {
+        if let Some(label) = params.take("text")? {
+            let content_type = "text/plain; charset=utf-8".to_owned();
+            return Ok(Self { content_type, text: Some(TextPreview::new(&label)?), ..self });
+        }
         let Some(content_type) = params.take("type")? else { return Ok(self) };
         let is_token = |text: &str| {
             (1..128).contains(&text.len())
@@ -161,6 +170,11 @@ impl Entity {
                 self.payload.size(api).await?;
             }
             return Ok(self.with_headers(StatusCode::NOT_MODIFIED.into_response()));
+        }
+        if let Some(preview) = self.text {
+            let size = self.payload.size(api).await?;
+            let start = self.payload.open(api, 0, Some(size.min(TextPreview::BYTES_MAX))).await?.1;
+            return Ok(self.with_headers(preview.respond(start, size).await?));
         }
         let range = self.validators.range(headers);
         if let (Payload::File(root), RangeHeader::All) = (&self.payload, range) {

@@ -23,6 +23,7 @@ pub(crate) mod problem;
 pub(crate) mod route;
 pub(crate) mod session_store;
 pub(crate) mod space;
+mod text_preview;
 mod throttle;
 pub(crate) mod transfers;
 

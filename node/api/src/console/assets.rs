@@ -58,7 +58,6 @@ pub(super) static ASSETS: &[Asset] = embed![
     "icons/512.png",
     "index.html",
     "lib/command.js",
-    "lib/encodings.js",
     "lib/format.js",
     "lib/listeners.js",
     "lib/lit.js",

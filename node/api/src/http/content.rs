@@ -212,7 +212,8 @@ fn pin_after(text: &str) -> Result<(Cid, UserName), Failure> {
 ///
 /// A restricted user can read only their own pins and published content.
 #[utoipa::path(get, path = "/api/v1/content/{cid}",
-    params(("meta" = Option<bool>, Query), ("download" = Option<String>, Query), ("type" = Option<String>, Query)),
+    params(("meta" = Option<bool>, Query), ("download" = Option<String>, Query), ("type" = Option<String>, Query),
+        ("text" = Option<String>, Query)),
     responses((status = 200, body = Vec<u8>), (status = 206, body = Vec<u8>), (status = 304),
         (status = 404, body = api::Problem), (status = 412, body = api::Problem)))]
 pub(super) async fn read(

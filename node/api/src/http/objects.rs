@@ -156,7 +156,8 @@ pub(super) async fn patch(
 /// Downloads an object, or returns its metadata if `meta` is set.
 #[utoipa::path(get, path = "/api/v1/objects/{bucket}/{*key}",
     params(("version" = Option<String>, Query), ("meta" = Option<bool>, Query),
-        ("download" = Option<String>, Query), ("type" = Option<String>, Query)),
+        ("download" = Option<String>, Query), ("type" = Option<String>, Query),
+        ("text" = Option<String>, Query)),
     responses((status = 200, body = Vec<u8>), (status = 206, body = Vec<u8>), (status = 304),
         (status = 404, body = api::Problem), (status = 412, body = api::Problem)))]
 pub(super) async fn read(

@@ -27,6 +27,10 @@ const COMMON_PARAMETERS: &[(&str, &str)] = &[
     ("prefix", "List only keys that start with this text"),
     ("replicas", "Number of replicas; defaults to the cluster's replication factor"),
     ("tag", "A tag as `NAME=VALUE`; can be repeated"),
+    (
+        "text",
+        "Serve the first 128 KiB as UTF-8, decoded from this encoding or from `auto`. `X-Shoal-Encoding` names it. Binary data gives 204",
+    ),
     ("type", "Serve as this media type: image, audio, video, `application/pdf` or `text/plain`"),
     ("upload", "Upload id from `POST /api/v1/uploads`"),
     ("X-OC-Mtime", "The date of an uploaded file, in Unix seconds"),

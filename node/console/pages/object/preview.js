@@ -59,7 +59,7 @@ function previewOf(object, page, signal) {
   const reduced = reducedUrl(object);
   if (reduced) return photoPreview(reduced, url);
   if (kind === "image" || kind === "audio" || kind === "video") return mediaPreview(kind, url);
-  if (type !== "application/pdf") return textPreview(url, object, signal);
+  if (type !== "application/pdf") return textPreview(object, signal);
   if (!navigator.pdfViewerEnabled) {
     return documentPreview(object, "This browser has no PDF viewer.", signal);
   }

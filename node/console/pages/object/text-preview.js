@@ -2,7 +2,7 @@
 
 import { send } from "../../api/client.js";
 import { getIndexedText } from "../../api/contents.js";
-import { ENCODINGS, decode, evidentEncoding, likelyEncoding } from "../../lib/encodings.js";
+import { objectUrl } from "../../api/objects.js";
 import { bytes, visible } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { Resource } from "../../lib/resource.js";
@@ -11,7 +11,6 @@ import { emptyState, loaded, waiting } from "../../ui/elements.js";
 import { BACKLOG_POLL_MS } from "../search/backlog.js";
 
 /** @import { StoredObject } from "../../api/types.js" */
-/** @import { Head } from "../../lib/encodings.js" */
 /** @import { View } from "../../lib/view.js" */
 
 /** The bytes of a text file that are shown, and the characters of a document. */
@@ -19,6 +18,29 @@ const TEXT_MAX = 128 * 1024;
 /** Documents that are stored as text, but are hard to read as such. */
 const ENCODED_DOCUMENT = /\.(eml|fod[pst]|rtf)$/i;
 const DOCUMENT = /\.(doc[mx]?|epub|msg|od[pst]|pptx?|xls[mx]?)$/i;
+/** The encodings that a user can choose. */
+const ENCODINGS = {
+  "windows-1252": "Western European",
+  "windows-1250": "Central European",
+  "iso-8859-2": "Central European",
+  "windows-1257": "Baltic",
+  "windows-1251": "Cyrillic",
+  "koi8-u": "Cyrillic",
+  "ibm866": "Cyrillic",
+  "windows-1253": "Greek",
+  "windows-1254": "Turkish",
+  "windows-1255": "Hebrew",
+  "windows-1256": "Arabic",
+  "windows-874": "Thai",
+  "windows-1258": "Vietnamese",
+  "big5": "Traditional Chinese",
+  "gb18030": "Simplified Chinese",
+  "shift_jis": "Japanese",
+  "euc-jp": "Japanese",
+  "euc-kr": "Korean",
+  "macintosh": "Classic Mac OS",
+  "utf-8": "Unicode",
+};
 
 /** @param {string} reason */
 export function unavailable(reason) {
@@ -27,40 +49,44 @@ export function unavailable(reason) {
 
 /**
  * Source code and logs often have no text media type, so the content decides.
- * @param {string} url
  * @param {StoredObject} object
  * @param {AbortSignal} pageSignal
  * @returns {View}
  */
-export function textPreview(url, object, pageSignal) {
-  const preview = new Resource(pageSignal, async (signal) => {
-    const response = await send("GET", url, {
-      headers: { Range: `bytes=0-${TEXT_MAX - 1}` },
-      isRemote: Boolean(object.origin),
-      signal,
-    });
-    const bytes = new Uint8Array(await response.arrayBuffer());
-    return viewOf({ bytes, isCut: object.size > TEXT_MAX }, object, pageSignal);
-  });
+export function textPreview(object, pageSignal) {
+  const preview = new Resource(pageSignal, async (signal) =>
+    viewOf(await decode(object, "auto", signal), object, pageSignal),
+  );
   return () => loaded(preview, "the preview", (view) => view());
 }
 
 /**
- * @param {Head} head
+ * Has the peer decode the start of a file. Binary data has no encoding.
+ * @param {StoredObject} object
+ * @param {string} text An encoding, or `auto`.
+ * @param {AbortSignal} signal
+ */
+async function decode(object, text, signal) {
+  const url = objectUrl(object, { version: object.version, text });
+  const response = await send("GET", url, { isRemote: Boolean(object.origin), signal });
+  const encoding = response.headers.get("X-Shoal-Encoding")?.toLowerCase();
+  return { text: await response.text(), encoding };
+}
+
+/**
+ * @param {{ text: string, encoding?: string }} decoded
  * @param {StoredObject} object
  * @param {AbortSignal} signal
  * @returns {View}
  */
-function viewOf(head, object, signal) {
-  const encoding = evidentEncoding(head);
-  if (!encoding && !head.bytes.includes(0)) return legacyPreview(head, object, signal);
-  const text = encoding && decode(head, encoding);
-  if (text === undefined || text.includes("\0")) {
+function viewOf({ text, encoding }, object, signal) {
+  if (!encoding) {
     const reason = DOCUMENT.test(object.key)
       ? "Documents have a preview only in folders where search looks inside them."
       : "This is a binary file.";
     return documentPreview(object, reason, signal);
   }
+  if (!encoding.startsWith("utf-")) return legacyPreview(text, encoding, object, signal);
   if (!ENCODED_DOCUMENT.test(object.key)) return () => plainText(text, object);
   const indexed = indexedText(object, signal);
   return () =>
@@ -80,26 +106,28 @@ function plainText(text, { size }) {
 
 /**
  * Shows text that is not Unicode. Its encoding is a guess, so the user can change it.
- * @param {Head} head
+ * @param {string} text
+ * @param {string} detected
  * @param {StoredObject} object
  * @param {AbortSignal} signal
  */
-function legacyPreview(head, object, signal) {
-  const indexed = indexedText(object, signal);
-  let chosen = "";
-  let guessed = "";
-  const choose = withInput(({ value }) => (chosen = value));
+function legacyPreview(text, detected, object, signal) {
+  let current = detected;
+  const decoded = new Resource(signal, async (signal) =>
+    current === detected ? text : (await decode(object, current, signal)).text,
+  );
+  const choose = withInput(({ value }) => {
+    current = value;
+    decoded.reload();
+  });
   return () => {
-    const known = indexed.value?.text?.slice(0, TEXT_MAX);
-    if (known) guessed ||= likelyEncoding(head, known);
-    const current = chosen || guessed || likelyEncoding(head, "");
-    const options = ENCODINGS.map(
+    const options = Object.entries({ [detected]: "Detected", ...ENCODINGS }).map(
       ([encoding, label]) =>
         html`<option value=${encoding} .selected=${encoding === current}>
           ${label} (${encoding})
         </option>`,
     );
-    return html`${plainText(decode(head, current), object)}
+    return html`${loaded(decoded, "the preview", (text) => plainText(text, object))}
       <label class="padded encoding">
         <small>Encoding</small>
         <select @change=${choose}>

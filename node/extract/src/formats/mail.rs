@@ -122,7 +122,7 @@ fn read_message(message: &Message<'_>, depth: usize, budget: &Budget, output: &m
                 }
             },
             PartType::Html(text) => match misdecoded_body(message, part, text) {
-                Some(bytes) => html::read(&charset::decode_markup(&bytes), output),
+                Some(bytes) => html::read(&charset::decode(&bytes), output),
                 None if repeats(text, std::mem::take(&mut plain)) => {}
                 None => html::read(text, output),
             },

@@ -2,7 +2,7 @@
 //!
 //! The libraries behind them can loop or exhaust memory, so untrusted files belong in the sandbox.
 
-mod charset;
+pub mod charset;
 mod detect;
 #[cfg(test)]
 mod formats_tests;
@@ -78,11 +78,11 @@ fn read(
         Format::Zip => office::read_zip(file, budget, output)?,
         Format::Ole => ole::read(file, depth, budget, output)?,
         Format::Rtf => rtf::read(file, output)?,
-        Format::FlatOpenDocument => office::read_flat(&charset::decode_markup(file), output)?,
-        Format::Html => html::read(&charset::decode_markup(file), output),
+        Format::FlatOpenDocument => office::read_flat(&charset::decode(file), output)?,
+        Format::Html => html::read(&charset::decode(file), output),
         Format::Mail => mail::read(file, depth, budget, output),
         Format::Plain => {
-            output.push(&charset::decode(prefix(file, PLAIN_BYTES_MAX)));
+            output.push(&charset::detect(file, true).decode(prefix(file, PLAIN_BYTES_MAX)).0);
             if file.len() > PLAIN_BYTES_MAX {
                 output.mark_truncated();
             }

@@ -48,6 +48,7 @@ fn values(route: &str, name: &str) -> Vec<&'static str> {
         "in" => vec!["$bucket", "$bucket/$key"],
         "format" => vec!["raw", "car"],
         "delimiter" => vec!["/"],
+        "text" => vec!["auto"],
         "at" => vec!["2025-01-01T00:00:00Z"],
         "month" => vec!["2024-07"],
         "cluster" if route.contains("/remote") => vec!["$user"],

@@ -47,7 +47,7 @@ pub(super) fn read(package: &Package<'_>, output: &mut Output) -> Result<(), Ski
         } else if output.is_full() || !package.has(&path) {
             output.mark_truncated();
         } else {
-            html::read(&charset::decode_markup(&package.bytes(&path)?), output);
+            html::read(&charset::decode(&package.bytes(&path)?), output);
             output.separate('\n');
         }
     }

@@ -104,7 +104,7 @@ fn read_text(
                 _ if bytes.is_empty() => continue,
                 ("001F", _) => utf16(&bytes).into(),
                 ("001E", Some(code_page)) => code_page.decode(&bytes).0,
-                _ => charset::decode_markup(&bytes),
+                _ => charset::decode(&bytes),
             };
             return Ok(text.trim_end_matches('\0').to_owned());
         }
