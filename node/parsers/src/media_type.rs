@@ -3,18 +3,20 @@
 /// How much of a file [`of_content`] needs.
 pub const SAMPLE_BYTES: u64 = 512;
 
-/// Signatures of formats that browsers display: offset, bytes and media type.
-const SIGNATURES: &[(usize, &[u8], &str)] = &[
-    (0, b"\x89PNG\r\n", "image/png"),
-    (0, b"\xff\xd8\xff", "image/jpeg"),
-    (0, b"GIF87a", "image/gif"),
-    (0, b"GIF89a", "image/gif"),
-    (8, b"WEBPVP8", "image/webp"),
-    (0, b"%PDF-", "application/pdf"),
-    (4, b"ftypisom", "video/mp4"),
-    (4, b"ftypmp4", "video/mp4"),
-    (0, b"\x1a\x45\xdf\xa3", "video/webm"),
-];
+/// Returns the media type that a file's signature shows. A text can start like one, as "BMW" does.
+#[must_use]
+pub fn of_signature(head: &[u8]) -> Option<&'static str> {
+    // Each packet has 188 bytes and starts with 0x47. Camcorders put a 4-byte timestamp before it.
+    let is_transport_stream = |skipped: usize| {
+        (0..5).all(|packet| head.get(packet * (188 + skipped) + skipped) == Some(&0x47))
+    };
+    // The library lacks BigTIFF, the MP4 brands of many cameras, and transport streams.
+    infer::get(head).map(|found| found.mime_type()).or_else(|| match head {
+        [b'I', b'I', 42 | 43, 0, ..] | [b'M', b'M', 0, 42 | 43, ..] => Some("image/tiff"),
+        [_, _, _, _, b'f', b't', b'y', b'p', ..] => Some("video/mp4"),
+        _ => [0, 4].into_iter().any(is_transport_stream).then_some("video/mp2t"),
+    })
+}
 
 pub fn of_name(name: &str) -> Option<String> {
     let guess = mime_guess::from_path(name).first_raw()?;
@@ -23,16 +25,14 @@ pub fn of_name(name: &str) -> Option<String> {
 }
 
 pub fn of_content(sample: &[u8]) -> &'static str {
-    for (offset, signature, media_type) in SIGNATURES {
-        if sample.get(*offset..).is_some_and(|rest| rest.starts_with(signature)) {
-            return media_type;
-        }
-    }
     // The sample may end inside a character.
     let is_utf8 = str::from_utf8(sample).err().is_none_or(|error| error.error_len().is_none());
     let start = sample.trim_ascii_start().to_ascii_lowercase();
-    if !is_utf8 || sample.contains(&0) {
-        "application/octet-stream"
+    if sample.starts_with(b"%PDF-") {
+        "application/pdf"
+    } else if !is_utf8 || sample.contains(&0) {
+        let is_displayed = |it: &&str| it.starts_with("image/") || it.starts_with("video/");
+        of_signature(sample).filter(is_displayed).unwrap_or("application/octet-stream")
     } else if start.starts_with(b"<!doctype html") || start.starts_with(b"<html") {
         "text/html; charset=utf-8"
     } else {

@@ -1,8 +1,9 @@
 //! Recognises a file's format from its first bytes. A doubtful text counts as plain text, which
 //! loses no words.
 
+use node_parsers::media_type::of_signature;
+
 use super::{charset, mail, prefix};
-use crate::images::{self, MediaFormat};
 
 /// The length of the head that [`sniff`] examines.
 pub const SNIFF_BYTES: usize = 8 << 10;
@@ -44,18 +45,21 @@ pub enum Format {
 pub fn sniff(head: &[u8]) -> Option<Format> {
     let head = prefix(head, SNIFF_BYTES);
     let starts = |signature: &[u8]| head.starts_with(signature);
-    if starts(b"PK\x03\x04") {
+    // A text can start like a picture, but has no zero byte.
+    let picture = match of_signature(head).filter(|_| head.contains(&0)) {
+        Some(
+            "image/bmp" | "image/gif" | "image/jpeg" | "image/png" | "image/tiff" | "image/webp",
+        ) => Some(Format::Picture),
+        Some("image/heif" | "image/avif") => Some(Format::Heif),
+        Some(_) | None => None,
+    };
+    if infer::archive::is_zip(head) {
         Some(Format::Zip)
-    } else if starts(b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1") {
+    } else if infer::archive::is_msi(head) {
+        // An installer has the signature of every OLE compound file.
         Some(Format::Ole)
-    } else if starts(b"\x89PNG") || starts(b"\xff\xd8\xff") || starts(b"II*\0") || starts(b"MM\0*")
-    {
-        Some(Format::Picture)
-    } else if starts(b"BM") && matches!(head.get(14..18), Some([_, 0, 0, 0])) {
-        // The white pixels of a scan would pass for text, but the length of its header does not.
-        Some(Format::Picture)
-    } else if images::sniff(head) == Ok(MediaFormat::Heif) {
-        Some(Format::Heif)
+    } else if picture.is_some() {
+        picture
     } else if starts(b"{\\rtf") {
         Some(Format::Rtf)
     } else if starts(b"%!PS") {
@@ -64,12 +68,9 @@ pub fn sniff(head: &[u8]) -> Option<Format> {
         Some(Format::Mail)
     } else if is_pdf(head) {
         Some(Format::Pdf)
-    } else if let Some(text) = charset::decode_head(head) {
-        Some(markup(&text.to_ascii_lowercase()).unwrap_or(Format::Plain))
     } else {
-        // A text could also start with these signatures.
-        let is_webp = starts(b"RIFF") && head.get(8..12).is_some_and(|kind| kind == b"WEBP");
-        (is_webp || starts(b"GIF8")).then_some(Format::Picture)
+        charset::decode_head(head)
+            .map(|text| markup(&text.to_ascii_lowercase()).unwrap_or(Format::Plain))
     }
 }
 

@@ -1,13 +1,9 @@
 //! Identifies the files that can have a thumbnail by their first bytes.
 
+use crate::media_type::of_signature;
+
 /// How much of a file [`sniff`] needs.
 pub const SNIFF_BYTES: usize = 1024;
-
-/// The brands that mark an ISO base media file as a still image.
-const HEIF_BRANDS: [&[u8]; 4] = [b"mif1", b"heic", b"heix", b"avif"];
-
-/// The boxes with which an MP4 or QuickTime file can start.
-const FIRST_BOXES: [&[u8]; 5] = [b"ftyp", b"moov", b"mdat", b"wide", b"free"];
 
 /// The kinds of file that can have a thumbnail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,34 +35,20 @@ impl MediaFormat {
 /// # Errors
 /// The file is of no format that has thumbnails.
 pub fn sniff(head: &[u8]) -> Result<MediaFormat, String> {
-    let head = head.get(..SNIFF_BYTES).unwrap_or(head);
-    Ok(match head {
-        [0xff, 0xd8, ..] => MediaFormat::Jpeg,
-        [0x89, b'P', b'N', b'G', ..] => MediaFormat::Png,
-        [b'G', b'I', b'F', b'8', ..] => MediaFormat::Gif,
-        [b'R', b'I', b'F', b'F', _, _, _, _, b'W', b'E', b'B', b'P', ..] => MediaFormat::Webp,
-        [b'I', b'I', 42 | 43, 0, ..] | [b'M', b'M', 0, 42 | 43, ..] => MediaFormat::Tiff,
-        [b'R', b'I', b'F', b'F', _, _, _, _, b'A', b'V', b'I', ..] => MediaFormat::Stream("avi"),
-        [0x1a, 0x45, 0xdf, 0xa3, ..] => MediaFormat::Stream("matroska"),
-        [0x30, 0x26, 0xb2, 0x75, ..] => MediaFormat::Stream("asf"),
-        [0, 0, 1, 0xba, ..] => MediaFormat::Stream("mpeg"),
-        _ if is_heif(head) => MediaFormat::Heif,
-        _ if head.get(4..8).is_some_and(|kind| FIRST_BOXES.contains(&kind)) => MediaFormat::Mp4,
-        _ if is_transport_stream(head) => MediaFormat::Stream("mpegts"),
-        _ if head.windows(5).any(|window| window == b"%PDF-") => MediaFormat::Pdf,
+    Ok(match of_signature(head.get(..SNIFF_BYTES).unwrap_or(head)).unwrap_or_default() {
+        "image/jpeg" => MediaFormat::Jpeg,
+        "image/png" => MediaFormat::Png,
+        "image/gif" => MediaFormat::Gif,
+        "image/webp" => MediaFormat::Webp,
+        "image/tiff" | "image/x-canon-cr2" => MediaFormat::Tiff,
+        "image/heif" | "image/avif" => MediaFormat::Heif,
+        "application/pdf" => MediaFormat::Pdf,
+        "video/mp4" | "video/x-m4v" | "video/quicktime" => MediaFormat::Mp4,
+        "video/x-msvideo" => MediaFormat::Stream("avi"),
+        "video/x-matroska" | "video/webm" => MediaFormat::Stream("matroska"),
+        "video/x-ms-wmv" => MediaFormat::Stream("asf"),
+        "video/mpeg" => MediaFormat::Stream("mpeg"),
+        "video/mp2t" => MediaFormat::Stream("mpegts"),
         _ => return Err("the file is not a JPEG, PNG, GIF, WebP, TIFF, HEIC, PDF or video".into()),
-    })
-}
-
-fn is_heif(head: &[u8]) -> bool {
-    let [0, 0, 0, length, b'f', b't', b'y', b'p', ..] = head else { return false };
-    let brands = head.get(8..usize::from(*length)).unwrap_or_default();
-    brands.chunks(4).any(|brand| HEIF_BRANDS.contains(&brand))
-}
-
-/// Each packet has 188 bytes and starts with 0x47. Camcorders put a 4-byte timestamp before it.
-fn is_transport_stream(head: &[u8]) -> bool {
-    [0_usize, 4].into_iter().any(|prefix| {
-        (0..5_usize).all(|packet| head.get(packet * (188 + prefix) + prefix) == Some(&0x47))
     })
 }

@@ -49,7 +49,7 @@ fn other_data_is_not_text() {
     assert_eq!(extract((0..=255).collect::<Vec<u8>>()), Err(SkipReason::Unsupported));
     assert_eq!(extract([0_u8; 100]), Err(SkipReason::Unsupported));
     assert_eq!(extract("%!PS words"), Err(SkipReason::Unsupported));
-    assert_eq!(extract(b"\x89PNG\r\n\x1a\n"), Err(SkipReason::NeedsOcr));
+    assert_eq!(extract(b"\x89PNG\r\n\x1a\n\0"), Err(SkipReason::NeedsOcr));
     let white_bitmap = [&b"BM"[..], &[0; 12], &[40, 0, 0, 0], &[0xff; 9000]].concat();
     assert_eq!(extract(white_bitmap), Err(SkipReason::NeedsOcr));
     assert_eq!(extract(" \r\n"), Err(SkipReason::NoText));

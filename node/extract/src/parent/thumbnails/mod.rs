@@ -337,7 +337,7 @@ mod tests {
 
         fn read(&self, range: Range<u64>) -> BoxStream<'_, Result<Bytes, Fault>> {
             assert_eq!(range, 0..HEAD_BYTES);
-            stream::iter([Ok(Bytes::from_static(&[0xff, 0xd8]))]).boxed()
+            stream::iter([Ok(Bytes::from_static(&[0xff, 0xd8, 0xff]))]).boxed()
         }
     }
 
