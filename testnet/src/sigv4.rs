@@ -2,6 +2,8 @@
 
 use hmac::{Hmac, KeyInit, Mac};
 use protocol_api::S3_REGION;
+use protocol_base::WallTime;
+use protocol_base::date::basic_format;
 use sha2::{Digest, Sha256};
 
 /// An S3 key pair.
@@ -22,19 +24,15 @@ pub(crate) struct Signer {
 
 impl Signer {
     pub(crate) fn new(credentials: &Credentials, unix_s: u64) -> anyhow::Result<Self> {
-        let (date, time) = utc(unix_s);
+        let timestamp = basic_format(WallTime::from_unix_millis(unix_s * 1000));
+        let date = timestamp[..8].to_owned();
         let scope = format!("{date}/{S3_REGION}/s3/aws4_request");
         let secret = format!("AWS4{}", credentials.secret_key);
         let mut key = Hmac::<Sha256>::new_from_slice(secret.as_bytes())?;
         for part in scope.split('/') {
             key = Hmac::new_from_slice(&key.chain_update(part).finalize().into_bytes())?;
         }
-        Ok(Self {
-            access_key: credentials.access_key.clone(),
-            timestamp: format!("{date}T{time}Z"),
-            scope,
-            signing_key: key,
-        })
+        Ok(Self { access_key: credentials.access_key.clone(), timestamp, scope, signing_key: key })
     }
 
     /// Returns the value of the `x-amz-date` header.
@@ -70,33 +68,9 @@ pub(crate) fn hex(bytes: &[u8]) -> String {
     nibbles.filter_map(|nibble| char::from_digit(nibble.into(), 16)).collect()
 }
 
-/// Returns a Unix time as `YYYYMMDD` and `HHMMSS`.
-fn utc(unix_s: u64) -> (String, String) {
-    let (mut days, seconds) = (unix_s / 86_400, unix_s % 86_400);
-    let (mut year, mut month) = (1970_u64, 1);
-    loop {
-        let is_leap =
-            year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400));
-        let length = match month {
-            2 => 28 + u64::from(is_leap),
-            4 | 6 | 9 | 11 => 30,
-            _ => 31,
-        };
-        if days < length {
-            break;
-        }
-        days -= length;
-        (year, month) = if month == 12 { (year + 1, 1) } else { (year, month + 1) };
-    }
-    (
-        format!("{year}{month:02}{:02}", days + 1),
-        format!("{:02}{:02}{:02}", seconds / 3_600, seconds / 60 % 60, seconds % 60),
-    )
-}
-
 #[cfg(test)]
 mod tests {
-    use super::{Credentials, Signer, utc};
+    use super::{Credentials, Signer};
 
     /// The "GET Object" and "Get Bucket (List Objects)" examples of the Amazon S3 API reference.
     #[test]
@@ -123,17 +97,5 @@ mod tests {
         let listing = signer.authorization("GET", "/?max-keys=2&prefix=J", &headers, empty);
         let signature = "34b48302e7b5fa45bde8084f4b7868a86f0a534bc59db6670ed5711ef69dc6f7";
         assert!(listing.ends_with(signature), "{listing}");
-    }
-
-    #[test]
-    fn dates_account_for_leap_years() {
-        for (unix_s, date, time) in [
-            (0, "19700101", "000000"),
-            (951_868_799, "20000229", "235959"),
-            (1_735_689_599, "20241231", "235959"),
-            (4_107_542_400, "21000301", "000000"),
-        ] {
-            assert_eq!(utc(unix_s), (date.to_owned(), time.to_owned()));
-        }
     }
 }

@@ -305,6 +305,7 @@ fn dates_parse_in_every_format_that_clients_use() {
     for text in [
         "Sun, 06 Nov 1994 08:49:37 GMT",
         "Sun, 6 Nov 1994 09:49:37 +0100",
+        "Mon, 06 Nov 1994 08:49:37 UTC",
         "Sunday, 06-Nov-94 08:49:37 GMT",
         "Sun Nov  6 08:49:37 1994",
         "19941106T084937Z",
