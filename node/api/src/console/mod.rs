@@ -7,8 +7,6 @@
 //! Browsers keep those without asking again, and a peer serves only its own build, so a page never
 //! mixes the modules of two versions. Other pages use `/console/FILE`, which browsers revalidate.
 
-mod assets;
-
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -20,14 +18,15 @@ use axum::routing::get;
 use axum::{Json, Router};
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use node_parsers::media_type;
 use protocol_api::Problem;
 use protocol_base::{Cid, Codec, Fault, Kind};
 use protocol_metadata::metadata::s3::ReadVerdict;
+use rust_embed::Embed;
 use sha2::{Digest, Sha256};
 
 use crate::common::conditions;
 use crate::common::headers::{insert, list};
-use assets::{ASSETS, Asset};
 
 /// Allows no inline code and no other origin. Trusted Types leave lit-html's static templates as the
 /// only way to create markup from a string. A form starts the download of a long selection.
@@ -40,37 +39,47 @@ const PAGE: &str = "index.html";
 const REVALIDATE: &str = "no-cache";
 const IMMUTABLE: &str = "public, max-age=31536000, immutable";
 
+#[derive(Embed)]
+#[folder = "../console"]
+struct Assets;
+
+/// Yields the path and the bytes of each file, except those that only the type checker reads.
+fn assets() -> impl Iterator<Item = (Cow<'static, str>, Cow<'static, [u8]>)> {
+    let served = Assets::iter().filter(|path| !path.ends_with(".d.ts") && path != "tsconfig.json");
+    served.filter_map(|path| Assets::get(&path).map(|file| (path, file.data)))
+}
+
 /// The hash that names this build of the console.
 static BUILD: LazyLock<String> = LazyLock::new(|| {
     let mut hash = Sha256::new();
-    for asset in ASSETS {
-        hash.update(format!("{} {}\n", asset.path, asset.bytes.len()));
-        hash.update(asset.bytes);
+    for (path, bytes) in assets() {
+        hash.update(format!("{path} {}\n", bytes.len()));
+        hash.update(bytes);
     }
     hash.finalize().iter().take(8).map(|byte| format!("{byte:02x}")).collect()
 });
 
 /// The files, by their path in `node/console`.
-static FILES: LazyLock<BTreeMap<&str, File>> =
-    LazyLock::new(|| ASSETS.iter().map(|asset| (asset.path, File::of(asset))).collect());
+static FILES: LazyLock<BTreeMap<String, File>> = LazyLock::new(|| {
+    assets().map(|(path, bytes)| (path.to_string(), File::of(&path, bytes))).collect()
+});
 
 /// An asset in the form in which it is served.
 struct File {
-    content_type: &'static str,
+    content_type: String,
     bytes: Cow<'static, [u8]>,
     cid: Cid,
     gzip: OnceLock<Option<Vec<u8>>>,
 }
 
 impl File {
-    fn of(asset: &Asset) -> Self {
-        let bytes = if asset.path == PAGE {
-            Cow::Owned(String::from_utf8_lossy(asset.bytes).replace("{build}", &BUILD).into_bytes())
-        } else {
-            Cow::Borrowed(asset.bytes)
-        };
+    fn of(path: &str, mut bytes: Cow<'static, [u8]>) -> Self {
+        if path == PAGE {
+            bytes = String::from_utf8_lossy(&bytes).replace("{build}", &BUILD).into_bytes().into();
+        }
+        let content_type = media_type::of_name(path).unwrap_or_else(|| "text/plain".to_owned());
         let cid = Cid::of(Codec::Raw, &bytes);
-        Self { content_type: asset.content_type(), bytes, cid, gzip: OnceLock::new() }
+        Self { content_type, bytes, cid, gzip: OnceLock::new() }
     }
 
     /// Compresses the file on first use. Returns `None` if that does not make it smaller.
@@ -133,7 +142,7 @@ fn respond(file: &'static File, cache_control: &str, request: &HeaderMap) -> Res
     ];
     match conditions::evaluate_etag(request, &etag) {
         ReadVerdict::Proceed => {
-            let content_type = [(header::CONTENT_TYPE, file.content_type)];
+            let content_type = [(header::CONTENT_TYPE, file.content_type.as_str())];
             let body: &'static [u8] = gzip.unwrap_or(&file.bytes);
             let mut response = (headers, content_type, body).into_response();
             if gzip.is_some() {
