@@ -8,7 +8,6 @@ use bytes::Bytes;
 use protocol_base::topology::{ReplicaCount, Zone};
 use protocol_base::{Cid, ClusterId, Codec, OwnerId, PeerId, WallTime};
 use protocol_metadata::metadata::policy::RequestContext;
-use protocol_metadata::metadata::s3::hex;
 use protocol_metadata::metadata::{
     Access, AccessOp, Actor, BucketSetting, ClockReading, Command, Content, ContentType, ControlOp,
     Draft, FeatureLevel, Grant, Label, Member, MemberState, ObjectName, Op, Outcome, Principal,
@@ -61,7 +60,7 @@ pub(crate) fn token(user: &str, secret: u8, ttl_ms: Option<u64>) -> Op {
 pub(crate) fn command_line(op: Op) -> String {
     let at = WallTime::from_unix_millis(300);
     let command = Command { request: RequestId([3; 16]), at, actor: Actor::System, op };
-    format!("command {}", hex(&command.encode().unwrap()))
+    format!("command {}", hex::encode(command.encode().unwrap()))
 }
 
 #[track_caller]

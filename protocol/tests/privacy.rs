@@ -5,7 +5,6 @@ use protocol_base::limits::NEW_TRASH_MS;
 use protocol_metadata::metadata::accounts::AccountOp;
 use protocol_metadata::metadata::accounts::credential::{NewCredential, Scope, Secret};
 use protocol_metadata::metadata::friends::{self, Audience, FriendRefusal};
-use protocol_metadata::metadata::s3::hex;
 use protocol_metadata::metadata::{
     Access, AccessOp, Actor, BucketSetting, ObjectName, Op, SettingOp, query, trash,
 };
@@ -155,6 +154,8 @@ fn golden_encodings() {
     }
     let is_new = |key: &[u8]| !before.contains_key(key) && key.len() <= 10;
     let rows = cluster.state.iter().filter(|(key, _)| is_new(key) && !key[0].is_ascii_alphabetic());
-    lines.extend(rows.map(|(key, value)| format!("row {} {}", hex(key), hex(value))));
+    lines.extend(
+        rows.map(|(key, value)| format!("row {} {}", hex::encode(key), hex::encode(value))),
+    );
     assert_golden(&lines, include_str!("vectors/privacy.txt"));
 }

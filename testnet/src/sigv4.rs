@@ -54,18 +54,13 @@ impl Signer {
         let (path, query) = path.split_once('?').unwrap_or((path, ""));
         let request = format!("{method}\n{path}\n{query}\n{lines}\n{names}\n{payload_hash}");
         let Self { access_key, timestamp, scope, signing_key } = self;
-        let digest = hex(&Sha256::digest(request));
+        let digest = hex::encode(Sha256::digest(request));
         let text = format!("AWS4-HMAC-SHA256\n{timestamp}\n{scope}\n{digest}");
-        let signature = hex(&signing_key.clone().chain_update(text).finalize().into_bytes());
+        let signature = hex::encode(signing_key.clone().chain_update(text).finalize().into_bytes());
         format!(
             "AWS4-HMAC-SHA256 Credential={access_key}/{scope},SignedHeaders={names},Signature={signature}"
         )
     }
-}
-
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    let nibbles = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
-    nibbles.filter_map(|nibble| char::from_digit(nibble.into(), 16)).collect()
 }
 
 #[cfg(test)]

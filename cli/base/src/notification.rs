@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use quick_xml::escape::partial_escape;
 use tokio::process::Command;
 use tokio::time::timeout;
 
@@ -23,7 +24,7 @@ const POWERSHELL: &str = "Add-Type -AssemblyName System.Windows.Forms, System.Dr
 pub async fn show(body: &str) -> bool {
     match System::CURRENT {
         System::Linux => {
-            let body = body.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+            let body = partial_escape(body).into_owned();
             // `notify-send` expands backslash escapes.
             let escaped = body.replace('\\', r"\\");
             let arguments = [TITLE, body.as_str(), "0", "0", "0"];

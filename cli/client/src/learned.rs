@@ -34,7 +34,7 @@ struct Learned {
 }
 
 fn digest(text: &str) -> String {
-    Sha256::digest(text).iter().take(16).map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(&Sha256::digest(text)[..16])
 }
 
 fn profile_digest(profile: &Profile) -> String {

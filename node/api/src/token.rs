@@ -16,7 +16,7 @@ pub fn new_token() -> String {
 /// Formats 32 random bytes as a token.
 #[must_use]
 pub fn text_of(bytes: &[u8; 32]) -> String {
-    format!("{PREFIX}{}", bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>())
+    format!("{PREFIX}{}", hex::encode(bytes))
 }
 
 /// Returns the hash under which the cluster stores a token.

@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use md5::{Digest as _, Md5};
-use protocol_metadata::metadata::s3::hex;
 use reqwest::RequestBuilder;
 use serde_json::json;
 use sha2::Sha256;
@@ -130,7 +129,7 @@ async fn an_object_is_readable_only_with_its_key() {
     };
     let written = put(&[checksum.clone(), md5.clone()], &content).expect(200).await;
     assert_eq!(written.header(KEY_MD5), key(KEY)[2].1);
-    assert!(!written.header("etag").contains(&hex(&Md5::digest(&content))));
+    assert!(!written.header("etag").contains(&hex::encode(Md5::digest(&content))));
     for check in [checksum, md5] {
         fails(put(&[check], "other"), 400, "BadDigest").await;
     }
@@ -363,7 +362,7 @@ async fn no_file_and_no_log_line_has_the_key_or_identifies_the_content() {
     let mut secrets = vec![KEY.as_bytes().to_vec(), OTHER_KEY.into(), "plankton".into()];
     secrets.extend(contents.iter().map(|content| Md5::digest(content).to_vec()));
     for secret in &secrets {
-        for form in [secret.clone(), hex(secret).into(), STANDARD.encode(secret).into()] {
+        for form in [secret.clone(), hex::encode(secret).into(), STANDARD.encode(secret).into()] {
             assert_eq!(find(&form), None, "{}", form.escape_ascii());
         }
     }

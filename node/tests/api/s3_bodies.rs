@@ -1,6 +1,5 @@
 //! S3 request bodies: forms and `aws-chunked` uploads stream, and nothing unverified is committed.
 
-use protocol_metadata::metadata::s3::hex;
 use reqwest::RequestBuilder;
 use sha2::{Digest, Sha256};
 use time::Duration;
@@ -31,7 +30,7 @@ fn signed_chunk(s3: &S3, line: &str, content: &str) -> RequestBuilder {
     let date = header("x-amz-date");
     let scope = format!("{}/us-east-1/s3/aws4_request", &date[..8]);
     let chunks = [content, ""].map(|data| {
-        let [empty, hash] = ["", data].map(|text| hex(&Sha256::digest(text)));
+        let [empty, hash] = ["", data].map(|text| hex::encode(Sha256::digest(text)));
         let text =
             format!("AWS4-HMAC-SHA256-PAYLOAD\n{date}\n{scope}\n{signature}\n{empty}\n{hash}");
         signature = s3.sign(&scope, &text);

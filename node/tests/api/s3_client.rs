@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use protocol_api::s3::encode_query;
-use protocol_metadata::metadata::s3::hex;
 use reqwest::{Client, RequestBuilder};
 use serde_json::json;
 use sha2::{Digest, Sha256};
@@ -77,8 +76,10 @@ impl S3 {
         let (names, lines) = names_and_lines(&signed);
         let payload = signed["x-amz-content-sha256"];
         let canonical = format!("{method}\n{path}\n{query}\n{lines}\n{names}\n{payload}");
-        let text =
-            format!("AWS4-HMAC-SHA256\n{date}\n{scope}\n{}", hex(&Sha256::digest(canonical)));
+        let text = format!(
+            "AWS4-HMAC-SHA256\n{date}\n{scope}\n{}",
+            hex::encode(Sha256::digest(canonical))
+        );
         let authorization = format!(
             "AWS4-HMAC-SHA256 Credential={}/{scope}, SignedHeaders={names}, Signature={}",
             self.access_key,
@@ -116,8 +117,10 @@ impl S3 {
         let query = encode_query(own.into_iter().chain(params.iter().copied()));
         let start = line.replace(' ', "\n");
         let canonical = format!("{start}\n{query}\n{lines}\n{names}\nUNSIGNED-PAYLOAD");
-        let text =
-            format!("AWS4-HMAC-SHA256\n{date}\n{scope}\n{}", hex(&Sha256::digest(canonical)));
+        let text = format!(
+            "AWS4-HMAC-SHA256\n{date}\n{scope}\n{}",
+            hex::encode(Sha256::digest(canonical))
+        );
         self.anonymous(&format!("{line}?{query}&X-Amz-Signature={}", self.sign(&scope, &text)))
     }
 
@@ -167,7 +170,7 @@ impl S3 {
 
     pub(crate) fn sign(&self, scope: &str, text: &str) -> String {
         let key = format!("AWS4{}", self.secret_key).into_bytes();
-        hex(&scope.split('/').chain([text]).fold(key, |key, text| hmac(&key, text)))
+        hex::encode(scope.split('/').chain([text]).fold(key, |key, text| hmac(&key, text)))
     }
 }
 

@@ -1,6 +1,5 @@
 //! Policy conditions on how an S3 request was signed.
 
-use protocol_metadata::metadata::s3::hex;
 use sha2::{Digest as _, Sha256};
 use time::Duration;
 
@@ -14,7 +13,7 @@ async fn a_deny_selects_requests_by_their_signature() {
     let (_daemon, s3) = start(&[]).await;
     s3.put("box/a", "").await;
     let earlier = S3 { skew: Duration::hours(-1), ..s3.clone() };
-    let hash = hex(&Sha256::digest(""));
+    let hash = hex::encode(Sha256::digest(""));
     for (operator, key, value, denied) in [
         ("NumericGreaterThan", "s3:signatureAge", "600000", "old-url old-delete old-form"),
         ("StringEquals", "s3:authType", "REST-QUERY-STRING", "url old-url old-delete"),

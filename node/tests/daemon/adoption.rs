@@ -84,16 +84,12 @@ fn parts_of(file: &[u8]) -> Vec<Rows> {
     parts
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 fn assert_has_no_secrets(dir: &Path, secrets: &[&str]) {
     let files = tree(&dir.join("hdd/rescue")).into_keys();
-    let mut stored: String = files.map(|path| hex(&fs::read(path).unwrap())).collect();
+    let mut stored: String = files.map(|path| hex::encode(fs::read(path).unwrap())).collect();
     let mut state = BTreeMap::<Bytes, Bytes>::new();
     for rows in names_files(dir).iter().flat_map(|(path, _)| parts_of(&fs::read(path).unwrap())) {
-        stored.extend(rows.iter().map(|(key, value)| hex(key) + &hex(value)));
+        stored.extend(rows.iter().map(|(key, value)| hex::encode(key) + &hex::encode(value)));
         // The table of S3 keys, and a removal from it.
         assert!(!rows.iter().any(|(key, _)| matches!(key[..], [b'3', ..] | [0, b'3', ..])));
         state.extend(rows);
@@ -122,8 +118,8 @@ fn a_plain_disk_has_no_secrets_and_a_recovery_issues_new_ones() {
     daemon.retry("PUT /api/v1/users/admin/password", r#"{"password": "long enough words"}"#);
     stop(daemon);
     let link_secret = link.split('/').max_by_key(|part| part.len()).unwrap();
-    let peer_key = hex(&fs::read(dir.join("data/key")).unwrap());
-    let secrets = [link_secret, &s3_secret, &hex(b"/credential"), &peer_key];
+    let peer_key = hex::encode(fs::read(dir.join("data/key")).unwrap());
+    let secrets = [link_secret, &s3_secret, &hex::encode(b"/credential"), &peer_key];
     assert!(parts_of(&fs::read(&names_files(dir)[0].0).unwrap()).len() > 1);
     assert_has_no_secrets(dir, &secrets);
     stop(Daemon::start(dir, "true", &[ON_HDD, &["--tls=auto"]].concat()));

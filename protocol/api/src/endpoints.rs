@@ -63,7 +63,7 @@ pub struct CertificateStatus {
 /// Returns the SHA-256 of a DER certificate, in lower-case hexadecimal.
 #[must_use]
 pub fn certificate_fingerprint(der: &[u8]) -> String {
-    Cid::of(Codec::Raw, der).digest().iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(Cid::of(Codec::Raw, der).digest())
 }
 
 /// A cluster's multicast DNS names.

@@ -114,7 +114,7 @@ macro_rules! hex_id {
 
         impl fmt::Display for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+                f.write_str(&hex::encode(self.0))
             }
         }
 
@@ -134,10 +134,7 @@ macro_rules! hex_id {
                     return Err(error());
                 }
                 let mut bytes = [0; 16];
-                for (byte, pair) in bytes.iter_mut().zip(digits.chunks_exact(2)) {
-                    let pair = core::str::from_utf8(pair).map_err(|_| error())?;
-                    *byte = u8::from_str_radix(pair, 16).map_err(|_| error())?;
-                }
+                hex::decode_to_slice(digits, &mut bytes).map_err(|_| error())?;
                 Ok(Self(bytes))
             }
         }

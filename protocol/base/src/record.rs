@@ -332,14 +332,10 @@ mod tests {
         RecordHeader::of(cid, OwnerId::from_bytes([7; 16]), true, b"shoal").unwrap()
     }
 
-    fn hex(bytes: &[u8]) -> String {
-        bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-    }
-
     #[test]
     fn header_matches_golden_vector() {
         // The record of the block "shoal". Changing these bytes needs a new format version.
-        assert_eq!(hex(&header().encode()), GOLDEN);
+        assert_eq!(hex::encode(header().encode()), GOLDEN);
         assert_eq!(RecordHeader::decode(&header().encode()), Ok(header()));
     }
 
@@ -373,8 +369,8 @@ mod tests {
     fn compressed_header_matches_golden_vector() {
         let compressed = StoredHeader::new(header(), Some(0x1234));
         let bytes = compressed.encode();
-        assert_eq!(hex(&bytes[..16]), "5368426b010105550000000500001234");
-        assert_eq!(hex(&bytes[16..72]), GOLDEN[32..144]);
+        assert_eq!(hex::encode(&bytes[..16]), "5368426b010105550000000500001234");
+        assert_eq!(hex::encode(&bytes[16..72]), GOLDEN[32..144]);
         assert_eq!(bytes[72..], checksum(&bytes[..72]).to_be_bytes());
         assert_eq!(StoredHeader::decode(&bytes), Ok(compressed));
         assert_eq!(StoredHeader::decode(&header().encode()), Ok(StoredHeader::new(header(), None)));

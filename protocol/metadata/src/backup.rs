@@ -278,7 +278,7 @@ mod tests {
     #[test]
     fn the_format_is_fixed() {
         let file = frames(feature::INITIAL).concat();
-        let hex: String = file.iter().map(|byte| format!("{byte:02x}")).collect();
+        let hex = hex::encode(file);
         let expected = [
             "53484f414c42414b",
             "0000001c010001070707070707070707070707070707070472656566ac0205069bd459b5dde4d7f7",
@@ -295,11 +295,7 @@ mod tests {
     }
 
     pub(super) fn unhex(lines: &[&str]) -> Vec<u8> {
-        let hex = lines.concat();
-        (0..hex.len())
-            .step_by(2)
-            .map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap())
-            .collect()
+        hex::decode(lines.concat()).unwrap()
     }
 
     #[test]

@@ -1,7 +1,6 @@
 //! Golden vectors for the commands, refusals and rows of feature level 2. They must never change.
 
 use protocol_base::WallTime;
-use protocol_metadata::metadata::s3::hex;
 use protocol_metadata::metadata::{Access, Actor, Bounded, Command, Need, Refusal, RequestId};
 
 use crate::cluster::{
@@ -26,7 +25,7 @@ fn encodings_are_unchanged() {
         cluster.apply(actor, op.clone()).unwrap();
         let command =
             Command { request: RequestId([3; 16]), at: cluster.now, actor: Actor::System, op };
-        lines.push(format!("command {}", hex(&command.encode().unwrap())));
+        lines.push(format!("command {}", hex::encode(command.encode().unwrap())));
     }
     cluster.run("bob", grant("docs", "eve", Access::Read)).unwrap();
     for refusal in [
@@ -38,10 +37,15 @@ fn encodings_are_unchanged() {
         Refusal::Denied { actor: "ann".into(), need: Need::WriteAccess { bucket: name("docs") } },
         Refusal::Denied { actor: "ann".into(), need: Need::BucketLock },
     ] {
-        lines.push(format!("refusal {}", hex(&refusal.encode().unwrap())));
+        lines.push(format!("refusal {}", hex::encode(refusal.encode().unwrap())));
     }
     for (key, value) in cluster.new_rows() {
-        lines.push(format!("row {} {} {}", char::from(key[0]), hex(&key[1..]), hex(value)));
+        lines.push(format!(
+            "row {} {} {}",
+            char::from(key[0]),
+            hex::encode(&key[1..]),
+            hex::encode(value)
+        ));
     }
     assert_golden(&lines, include_str!("golden.txt"));
 }

@@ -5,7 +5,6 @@ use protocol_base::WallTime;
 use protocol_base::format::encode;
 use protocol_metadata::metadata::accounts::{AccountRefusal, GroupOp, LoginOp};
 use protocol_metadata::metadata::policy::RequestContext;
-use protocol_metadata::metadata::s3::hex;
 use protocol_metadata::metadata::{Access, Op, Refusal};
 
 use super::{accept, add_member, bearer, create_group, grant_group, invite, open, set_password};
@@ -43,7 +42,7 @@ fn encodings_are_unchanged() {
     ];
     let mut lines = Vec::new();
     for op in applied.iter().chain(&others) {
-        lines.push(format!("op {}", hex(&encode("an operation", op, 1000).unwrap())));
+        lines.push(format!("op {}", hex::encode(encode("an operation", op, 1000).unwrap())));
     }
     for refusal in [
         AccountRefusal::SessionEnded,
@@ -59,10 +58,11 @@ fn encodings_are_unchanged() {
         AccountRefusal::NoGrant { bucket: name("docs"), group: team() },
         AccountRefusal::TooMany { what: "groups".to_owned(), limit: 300 },
     ] {
-        lines.push(format!("refusal {}", hex(&Refusal::from(refusal).encode().unwrap())));
+        lines.push(format!("refusal {}", hex::encode(Refusal::from(refusal).encode().unwrap())));
     }
     for (key, value) in cluster.state.iter().filter(|(key, _)| key[0] == b'$') {
-        lines.push(format!("row {} {}", hex(key), hex(value)).trim_end().to_owned());
+        lines
+            .push(format!("row {} {}", hex::encode(key), hex::encode(value)).trim_end().to_owned());
     }
     assert_golden(&lines, include_str!("golden.txt"));
 }

@@ -8,7 +8,6 @@ use protocol_metadata::metadata::accounts::oidc::{
     GroupMapping, OidcOp, OidcProvider, OidcSignIn, is_secure_url,
 };
 use protocol_metadata::metadata::accounts::{self, AccountRefusal, GroupOp, LoginOp};
-use protocol_metadata::metadata::s3::hex;
 use protocol_metadata::metadata::{Actor, FeatureLevel, Label, Op, Refusal, home, query};
 
 use super::{accept, add_member, bearer, create_group, invite, open, set_password};
@@ -301,7 +300,7 @@ fn encodings_are_unchanged() {
         op(OidcOp::SignIn(Box::new(OidcSignIn { linking_session: Some(7), ..staff() }))),
         op(OidcOp::Unlink { user: name("cy") }),
     ] {
-        lines.push(format!("op {}", hex(&encode("an operation", &command, 1000).unwrap())));
+        lines.push(format!("op {}", hex::encode(encode("an operation", &command, 1000).unwrap())));
     }
     for refusal in [
         AccountRefusal::NoProvider,
@@ -313,12 +312,12 @@ fn encodings_are_unchanged() {
         AccountRefusal::AdminStaysLocal,
         AccountRefusal::LinkOutlivesToken,
     ] {
-        lines.push(format!("refusal {}", hex(&Refusal::from(refusal).encode().unwrap())));
+        lines.push(format!("refusal {}", hex::encode(Refusal::from(refusal).encode().unwrap())));
     }
     for (key, value) in
         cluster.state.iter().filter(|(key, _)| matches!(key[..], [b'$', 13..=15, ..]))
     {
-        lines.push(format!("row {} {}", hex(key), hex(value)));
+        lines.push(format!("row {} {}", hex::encode(key), hex::encode(value)));
     }
     assert_golden(&lines, include_str!("oidc_golden.txt"));
 }

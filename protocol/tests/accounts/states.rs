@@ -5,7 +5,6 @@ use protocol_base::{PeerId, WallTime};
 use protocol_metadata::metadata::accounts::maker::{self, Issued};
 use protocol_metadata::metadata::accounts::{self, AccountOp, AccountRefusal, clean_display_name};
 use protocol_metadata::metadata::friends::{Audience, FriendOp, Roster};
-use protocol_metadata::metadata::s3::hex;
 use protocol_metadata::metadata::{Actor, Member, Op, Refusal, Role, query};
 
 use super::{accept, bearer, invite, open, row_count, set_password};
@@ -162,12 +161,13 @@ fn encodings_are_unchanged() {
         AccountRefusal::DisabledByProvider(name("bob")),
         AccountRefusal::LastActiveAdmin(name("bob")),
     ] {
-        lines.push(format!("refusal {}", hex(&Refusal::from(refusal).encode().unwrap())));
+        lines.push(format!("refusal {}", hex::encode(Refusal::from(refusal).encode().unwrap())));
     }
     for (key, value) in
         cluster.state.iter().filter(|(key, _)| matches!(key[..], [b'$', 16..24, ..]))
     {
-        lines.push(format!("row {} {}", hex(key), hex(value)).trim_end().to_owned());
+        lines
+            .push(format!("row {} {}", hex::encode(key), hex::encode(value)).trim_end().to_owned());
     }
     assert_golden(&lines, include_str!("states_golden.txt"));
 }

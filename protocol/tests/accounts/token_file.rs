@@ -2,7 +2,6 @@
 
 use protocol_base::{PeerId, WallTime};
 use protocol_metadata::metadata::accounts::{AccountOp, token_file};
-use protocol_metadata::metadata::s3::hex;
 use protocol_metadata::metadata::{Actor, ControlOp, FeatureLevel, Member, Op, query};
 
 use crate::cluster::{Cluster, LATEST, assert_golden, command_line, name, token};
@@ -45,6 +44,6 @@ fn a_bound_token_ends_when_its_peer_leaves_for_good() {
         cluster.admin(Op::RevokeToken { id });
     }
 
-    let row = format!("row {}", hex(&bound.state[&[b'$', 40][..]]));
+    let row = format!("row {}", hex::encode(&bound.state[&[b'$', 40][..]]));
     assert_golden(&[command_line(bind), row], include_str!("token_file_golden.txt"));
 }

@@ -1,6 +1,5 @@
 //! Uploads that announce fragments before they are committed.
 
-use protocol_metadata::metadata::s3::hex;
 use protocol_metadata::metadata::{Command, RequestId, upload_in};
 
 use super::*;
@@ -12,7 +11,7 @@ fn the_encoding_and_the_level_are_unchanged() {
     let at = WallTime::from_unix_millis(300);
     let command = Command { request: RequestId([3; 16]), at, actor: Actor::System, op };
     assert_eq!(
-        hex(&command.encode().unwrap()),
+        hex::encode(command.encode().unwrap()),
         "0103030303030303030303030303030303ac020032040000000000000002000000000000000da201"
     );
 }

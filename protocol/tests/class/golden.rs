@@ -6,7 +6,6 @@ use protocol_base::topology::Epoch;
 use protocol_base::wire::{Message, Request};
 use protocol_blocks::repair::{InventoryRequest, Restore};
 use protocol_blocks::work::{Job, JobId, JobKind, Row, RowState};
-use protocol_metadata::metadata::s3::hex;
 
 use super::*;
 use crate::cluster::{assert_golden, command_line};
@@ -28,9 +27,10 @@ fn encodings_are_unchanged() {
     run(&mut cluster, Op::Class(ClassOp::Scan { bucket: Some(name("box")) }));
     run(&mut cluster, Op::Class(ClassOp::Mix { uploads: vec![(first, [coding("4+2")].into())] }));
     let refusal = Refusal::ClassConflict { detail: "no".to_owned() };
-    lines.push(format!("refusal {}", hex(&refusal.encode().unwrap())));
+    lines.push(format!("refusal {}", hex::encode(refusal.encode().unwrap())));
     lines.extend(
-        class_rows(&cluster).map(|(key, value)| format!("row {} {}", hex(key), hex(value))),
+        class_rows(&cluster)
+            .map(|(key, value)| format!("row {} {}", hex::encode(key), hex::encode(value))),
     );
 
     let (class, peer) = (name("2+1"), PeerId::from_public_key([1; 32]));
@@ -39,11 +39,11 @@ fn encodings_are_unchanged() {
     let message = Message::Request { id: 1, patience: std::time::Duration::ZERO, request };
     let frame = message.encode().unwrap();
     assert_eq!(Message::decode(&frame), Ok(message));
-    lines.push(format!("request {}", hex(&frame.head)));
+    lines.push(format!("request {}", hex::encode(&frame.head)));
 
     let check = InventoryRequest::Check { epoch: Epoch(7), sums: Vec::new() };
     assert_eq!(InventoryRequest::split_class(check.encode_for(class)), (class, check.encode()));
-    lines.push(format!("inventory {}", hex(&check.encode_for(class))));
+    lines.push(format!("inventory {}", hex::encode(check.encode_for(class))));
 
     let spec =
         Restore { owner: first, target: peer, sources: Vec::new() }.job(JobKind::Repair, key, 9, 1);
@@ -51,7 +51,7 @@ fn encodings_are_unchanged() {
     let job = Job { id, spec, attempts: 0, created: WallTime::default() };
     let row = Row { job, state: RowState::Waiting };
     assert_eq!(Row::decode(&row.encode().unwrap()).as_ref(), Ok(&row));
-    lines.push(format!("job {}", hex(&row.encode().unwrap())));
+    lines.push(format!("job {}", hex::encode(row.encode().unwrap())));
 
     assert_golden(&lines, include_str!("golden.txt"));
 }

@@ -41,11 +41,7 @@ pub(super) fn golden(kind: &str) -> Vec<Vec<u8>> {
     let lines = metadata.lines().chain(work.lines());
     let of_kind = lines.filter(|line| line.split(' ').next() == Some(kind));
     let digits = of_kind.filter_map(|line| line.split(' ').nth(2));
-    let byte = |pair: &[u8]| {
-        let pair = core::str::from_utf8(pair).expect("digits are ASCII");
-        u8::from_str_radix(pair, 16).expect("it is hexadecimal")
-    };
-    digits.map(|digits| digits.as_bytes().chunks_exact(2).map(byte).collect()).collect()
+    digits.map(|digits| hex::decode(digits).expect("it is hexadecimal")).collect()
 }
 
 pub(super) fn classes() -> Vec<Vec<u8>> {

@@ -1,7 +1,7 @@
 //! A fixed link serves the content that its file had, for as long as that version exists.
 
 use protocol_base::{Fault, Kind};
-use protocol_metadata::metadata::s3::{Versioning, hex};
+use protocol_metadata::metadata::s3::Versioning;
 use protocol_metadata::metadata::share::{Scope, ShareOp, Volume, query};
 use protocol_metadata::metadata::trash::TrashOp;
 use protocol_metadata::metadata::{BucketSetting, FeatureLevel, Op, SettingOp};
@@ -160,6 +160,8 @@ fn encodings_are_unchanged() {
     drive.run(fix(&drive));
     let mut lines = vec![command_line(fix(&drive))];
     let rows = drive.cluster.state.iter().filter(|(key, _)| key[0] == b'~' && key[1] >= 7);
-    lines.extend(rows.map(|(key, value)| format!("row {}={}", hex(key), hex(value))));
+    lines.extend(
+        rows.map(|(key, value)| format!("row {}={}", hex::encode(key), hex::encode(value))),
+    );
     assert_golden(&lines, include_str!("fixed_links.txt"));
 }

@@ -1,7 +1,7 @@
 //! Golden vectors for the file table, the mark of a drive and `Follow`. They must never change.
 
 use protocol_base::WallTime;
-use protocol_metadata::metadata::s3::{Versioning, hex};
+use protocol_metadata::metadata::s3::Versioning;
 use protocol_metadata::metadata::share::Scope;
 use protocol_metadata::metadata::{Actor, Command, Op, RequestId, StampedCommand};
 
@@ -19,17 +19,20 @@ fn encodings_are_unchanged() {
     // The next write to the new folder ends the move.
     let folders =
         drive.cluster.state.iter().filter(|(key, _)| key[0] == b'*' && key.ends_with(b"/"));
-    let moving: Vec<_> =
-        folders.map(|(key, value)| format!("moving {}={}", hex(key), hex(value))).collect();
+    let moving: Vec<_> = folders
+        .map(|(key, value)| format!("moving {}={}", hex::encode(key), hex::encode(value)))
+        .collect();
     drive.script("mv new/a new/a~");
     drive.cluster.admin(Op::CreateBucket { name: name("new") });
     let at = WallTime::from_unix_millis(300);
     let command = Command { request: RequestId([3; 16]), at, actor: Actor::System, op };
     let cluster = drive.cluster;
     let entry = StampedCommand { command, reading: cluster.reading, client: cluster.client };
-    let mut lines = vec![format!("entry {}", hex(&entry.encode().unwrap()))];
+    let mut lines = vec![format!("entry {}", hex::encode(entry.encode().unwrap()))];
     let rows = cluster.state.iter().filter(|(key, _)| key[0] == b'*');
-    lines.extend(rows.map(|(key, value)| format!("row {}={}", hex(key), hex(value))));
+    lines.extend(
+        rows.map(|(key, value)| format!("row {}={}", hex::encode(key), hex::encode(value))),
+    );
     lines.extend(moving);
     assert_golden(&lines, include_str!("golden.txt"));
 }

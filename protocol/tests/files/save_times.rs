@@ -1,7 +1,5 @@
 //! From level 7 a moved file keeps the time at which it was saved.
 
-use protocol_metadata::metadata::s3::hex;
-
 use super::*;
 
 /// Returns when a file was saved and when it was last modified, in milliseconds.
@@ -14,7 +12,7 @@ fn times(drive: &Drive, key: &str) -> [u64; 2] {
 
 fn rows(drive: &Drive) -> Vec<String> {
     let rows = drive.cluster.state.iter().filter(|(key, _)| key.starts_with(b"@v"));
-    rows.map(|(_, value)| hex(value)).collect()
+    rows.map(|(_, value)| hex::encode(value)).collect()
 }
 
 #[test]

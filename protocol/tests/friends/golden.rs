@@ -3,7 +3,7 @@
 use protocol_federation::follow::{FollowerRequest, Stall};
 use protocol_metadata::metadata::SettingRefusal;
 use protocol_metadata::metadata::follows::{Folder, FollowOp, FollowRefusal, StallCause};
-use protocol_metadata::metadata::s3::{UserMetadata, hex};
+use protocol_metadata::metadata::s3::UserMetadata;
 
 use super::follows::{adopt, claim, copy, follow, mark};
 use super::*;
@@ -51,10 +51,10 @@ fn encodings_are_unchanged_and_need_level_5() {
         FollowRefusal::OverLimit(id).into(),
         SettingRefusal::TooManyFolders.into(),
     ] {
-        lines.push(format!("refusal {}", hex(&refusal.encode().unwrap())));
+        lines.push(format!("refusal {}", hex::encode(refusal.encode().unwrap())));
     }
     for (key, value) in cluster.state.iter().filter(|(key, _)| b")+/>".contains(&key[0])) {
-        lines.push(format!("row {}={}", hex(key), hex(value)));
+        lines.push(format!("row {}={}", hex::encode(key), hex::encode(value)));
     }
     assert_golden(&lines, include_str!("golden.txt"));
 }
@@ -94,14 +94,14 @@ fn encodings_of_adoption_are_unchanged_and_need_level_6() {
     }
     for (key, value) in cluster.state.iter().filter(|(key, _)| matches!(key[..], [b'>', 3 | 4, ..]))
     {
-        lines.push(format!("row {}={}", hex(key), hex(value)));
+        lines.push(format!("row {}={}", hex::encode(key), hex::encode(value)));
     }
     for op in later {
         cluster.apply(Actor::System, op).unwrap();
     }
     for (key, value) in cluster.state.iter().filter(|(key, _)| matches!(key[..], [b'>', 5 | 6, ..]))
     {
-        lines.push(format!("row {}={}", hex(key), hex(value)));
+        lines.push(format!("row {}={}", hex::encode(key), hex::encode(value)));
     }
     let stall = Some(Stall {
         folder: Folder { bucket: name("docs"), prefix: "f/".into() },
@@ -112,7 +112,10 @@ fn encodings_of_adoption_are_unchanged_and_need_level_6() {
         FollowerRequest::Notice { cluster: key(2).cluster(), follow: id, stall },
         FollowerRequest::IsPublished { folder },
     ] {
-        lines.push(format!("request {}", hex(&request.to_overlay().unwrap().encode().unwrap())));
+        lines.push(format!(
+            "request {}",
+            hex::encode(request.to_overlay().unwrap().encode().unwrap())
+        ));
     }
     assert_golden(&lines, include_str!("golden_adoption.txt"));
 }

@@ -6,7 +6,6 @@ use protocol_metadata::metadata::notification::{
     EventKind, NotificationOp, NotificationRefusal, Rule, SignedRequest, WebhookChange,
     WebhookSecret, retry_delay,
 };
-use protocol_metadata::metadata::s3::hex;
 use protocol_metadata::metadata::{Actor, Command, Op, Refusal, RequestId};
 use serde_json::{Value, json};
 
@@ -47,7 +46,7 @@ fn encodings_are_unchanged() {
     ] {
         let (request, at) = (RequestId([3; 16]), WallTime::from_unix_millis(300));
         let command = Command { request, at, actor: Actor::System, op: Op::Notification(op) };
-        lines.push(format!("command {}", hex(&command.encode().unwrap())));
+        lines.push(format!("command {}", hex::encode(command.encode().unwrap())));
     }
     for refusal in [
         NotificationRefusal::InvalidName("!".to_owned()),
@@ -56,11 +55,13 @@ fn encodings_are_unchanged() {
         NotificationRefusal::TooMany,
         NotificationRefusal::InUse { name: name("hook"), rules: 1, backlog: 300 },
     ] {
-        lines.push(format!("refusal {}", hex(&Refusal::from(refusal).encode().unwrap())));
+        lines.push(format!("refusal {}", hex::encode(Refusal::from(refusal).encode().unwrap())));
     }
     let cluster = with_one_event(Cluster::at_level(3));
     let rows = cluster.state.iter().filter(|(key, _)| key[0] == b'!');
-    lines.extend(rows.map(|(key, value)| format!("row {}={}", hex(key), hex(value))));
+    lines.extend(
+        rows.map(|(key, value)| format!("row {}={}", hex::encode(key), hex::encode(value))),
+    );
     assert_golden(&lines, include_str!("golden.txt"));
     assert_eq!(postcard::to_allocvec(&EventKind::Post).unwrap(), [10]);
 }

@@ -1,7 +1,6 @@
 //! URL-encoded filters and `Authorization` headers, which need feature level 4.
 
 use protocol_metadata::metadata::notification::{Authorization, NotificationOp, Rule, query};
-use protocol_metadata::metadata::s3::hex;
 use protocol_metadata::metadata::{BucketSetting, FeatureLevel, Op, SettingOp, policy};
 use serde_json::json;
 
@@ -82,7 +81,7 @@ fn encodings_are_unchanged() {
     let authorization = Authorization::new("walrus".to_owned());
     let create =
         NotificationOp::CreateAuthorized { webhook: Box::new(webhook("hook")), authorization };
-    let encode = |op| format!("command {}\n", hex(&postcard::to_allocvec(&op).unwrap()));
+    let encode = |op| format!("command {}\n", hex::encode(postcard::to_allocvec(&op).unwrap()));
     let mut found = [create, authorize()].map(encode).concat();
     let mut cluster = cluster_at(3);
     cluster.raise_level(4);
@@ -90,7 +89,7 @@ fn encodings_are_unchanged() {
     filter(&mut cluster, "+", "").unwrap();
     for (key, value) in cluster.state.iter().filter(|(key, _)| matches!(key[..], [b'!', 5 | 6, ..]))
     {
-        found += &format!("row {}={}\n", hex(key), hex(value));
+        found += &format!("row {}={}\n", hex::encode(key), hex::encode(value));
     }
     assert!(found == include_str!("settings_golden.txt"), "the encodings are now:\n{found}");
 }

@@ -1,7 +1,7 @@
 //! The revisions, limits and secrecy of certificate records.
 
 use protocol_metadata::metadata::https::{self, ACME_DOMAINS_MAX, AcmePause, RECORD_BYTES_MAX};
-use protocol_metadata::metadata::{SettingRefusal, rescue, s3};
+use protocol_metadata::metadata::{SettingRefusal, rescue};
 
 use super::*;
 use crate::cluster::command_line;
@@ -110,7 +110,7 @@ fn a_replacement_retires_the_acme_keys_from_level_5_in_a_fixed_encoding() {
     cluster.apply(Actor::System, pause).unwrap();
     let rows = option_rows(&cluster).split_off(2);
     let lines: Vec<_> =
-        rows.iter().map(|(key, value)| s3::hex(key) + "=" + &s3::hex(value)).collect();
+        rows.iter().map(|(key, value)| hex::encode(key) + "=" + &hex::encode(value)).collect();
     let retired = "2b11fffffffffffffffe61=010101610164017504dededede010163";
     assert_eq!(lines, ["2b10=01010109", retired, "2b1261=01016407"]);
     assert!(rescue::omit_secrets(rows).unwrap().is_empty());

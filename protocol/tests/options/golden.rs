@@ -1,6 +1,5 @@
 //! Golden vectors for the commands and rows of the cluster's options. They must never change.
 
-use protocol_metadata::metadata::s3::hex;
 use protocol_metadata::metadata::{Command, RequestId, SettingRefusal};
 
 use super::*;
@@ -22,11 +21,12 @@ fn the_records_of_attendance_keep_their_encoding() {
     assert_needs_level(7, &mark);
     refusal(&mut cluster, Actor::User(name("ann")), mark.clone());
     cluster.admin(mark.clone());
-    let key = hex(peer.public_key());
+    let key = hex::encode(peer.public_key());
     let presence = Op::Setting(SettingOp::Presence { peer, is_online: true });
     assert!(command_line(mark).contains(&format!("11{key}01")));
     assert!(command_line(presence).contains(&format!("12{key}01")));
-    let row = |(key, value): (Bytes, Bytes)| format!("{}={}", hex(&key), hex(&value));
+    let row =
+        |(key, value): (Bytes, Bytes)| format!("{}={}", hex::encode(&key), hex::encode(&value));
     let expected =
         [format!("2b20{key}=01{key}010000000000"), format!("2b210000000000000002=0101{key}")];
     assert_eq!(option_rows(&cluster).into_iter().map(row).collect::<Vec<_>>(), expected);
@@ -56,9 +56,9 @@ fn encodings_are_unchanged() {
         lines.push(command_line(op));
     }
     let stale = Refusal::from(SettingRefusal::StaleRevision);
-    lines.push(format!("refusal {}", hex(&stale.encode().unwrap())));
+    lines.push(format!("refusal {}", hex::encode(stale.encode().unwrap())));
     for (key, value) in option_rows(&configured(Cluster::at_level(4))) {
-        lines.push(format!("row {}={}", hex(&key), hex(&value)));
+        lines.push(format!("row {}={}", hex::encode(&key), hex::encode(&value)));
     }
     assert_golden(&lines, include_str!("golden.txt"));
 }

@@ -1,7 +1,6 @@
 //! The marks that name the peers with the only copy of a degraded write.
 
 use protocol_base::PeerId;
-use protocol_metadata::metadata::s3::hex;
 use protocol_metadata::metadata::{Command, RequestId};
 
 use super::*;
@@ -54,10 +53,14 @@ fn encodings_are_unchanged() {
     let at = WallTime::from_unix_millis(300);
     let [set, cleared] = [mark(holder), clear(holder, 7)].map(|op| {
         let command = Command { request: RequestId([3; 16]), at, actor: Actor::System, op };
-        hex(&command.encode().unwrap())
+        hex::encode(command.encode().unwrap())
     });
     cluster.apply(Actor::System, mark(holder)).unwrap();
     let (key, value) = option_rows(&cluster).pop().unwrap();
-    let found = format!("command {set}\ncommand {cleared}\nrow {}={}\n", hex(&key), hex(&value));
+    let found = format!(
+        "command {set}\ncommand {cleared}\nrow {}={}\n",
+        hex::encode(&key),
+        hex::encode(&value)
+    );
     assert!(found == include_str!("single_copies.txt"), "the encodings are now:\n{found}");
 }

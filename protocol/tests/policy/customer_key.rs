@@ -3,7 +3,7 @@
 
 use protocol_api::s3::customer_key::{CustomerKey, Nonce, ObjectKey, SealedManifest};
 use protocol_base::{OwnerId, Prng};
-use protocol_metadata::metadata::s3::{Algorithm, Checksum, Manifest, PartSummary, hex};
+use protocol_metadata::metadata::s3::{Algorithm, Checksum, Manifest, PartSummary};
 
 const CUSTOMER: CustomerKey = CustomerKey::new([1; 32]);
 const SEALED: &str =
@@ -30,15 +30,15 @@ fn known_answers_are_unchanged() {
             ),
         ] {
             assert_eq!(
-                hex(&key.apply(nonce, offset, b"the quick brown fox jumps over t").unwrap()),
+                hex::encode(key.apply(nonce, offset, b"the quick brown fox jumps over t").unwrap()),
                 expected
             );
         }
-        assert_eq!(hex(&key.etag(&[5; 16])), "1f647a228678bff12645de82dcb61001");
+        assert_eq!(hex::encode(key.etag(&[5; 16])), "1f647a228678bff12645de82dcb61001");
         let mut checksum = Some(Checksum { algorithm: Algorithm::Sha256, digest: vec![6; 32] });
         key.mask(Nonce::WHOLE, &mut checksum);
         let masked = "36355a469ce3c8e6b75c8d5589b147c28f8d9d5c2c148b3e60284316f57f20af";
-        assert_eq!(hex(&checksum.unwrap().digest), masked);
+        assert_eq!(hex::encode(&checksum.unwrap().digest), masked);
     }
 }
 

@@ -5,8 +5,7 @@ use protocol_api::s3::customer_key::{Nonce, SealedManifest};
 use protocol_base::{OwnerId, WallTime};
 use protocol_metadata::metadata::policy::{Acl, Header, Ownership, PublicAccessBlock};
 use protocol_metadata::metadata::s3::{
-    Algorithm, Attributes, Checksum, Manifest, PartSummary, RoutingRule, Scheme, VersionId,
-    Website, hex,
+    Algorithm, Attributes, Checksum, Manifest, PartSummary, RoutingRule, Scheme, VersionId, Website,
 };
 use protocol_metadata::metadata::{ClockReading, Command, RequestId, StampedCommand};
 
@@ -113,7 +112,8 @@ fn encodings_are_unchanged() {
         cluster.apply(Actor::System, op).unwrap();
     }
     for op in commands().into_iter().chain([join([4; 32], 2, true)]) {
-        lines.push(format!("command {}", hex(&command(Actor::System, op).encode().unwrap())));
+        lines
+            .push(format!("command {}", hex::encode(command(Actor::System, op).encode().unwrap())));
     }
     let reading = Some(ClockReading { leader: 1, term: 2, millis: 300 });
     for (reading, client) in [
@@ -121,7 +121,7 @@ fn encodings_are_unchanged() {
         (reading, client(Some("10.0.0.1"), false)),
         (reading, full_context("v")),
     ] {
-        lines.push(format!("entry {}", hex(&entry(reading, client))));
+        lines.push(format!("entry {}", hex::encode(entry(reading, client))));
     }
     for refusal in [
         SettingRefusal::ByPolicy {
@@ -141,18 +141,18 @@ fn encodings_are_unchanged() {
         SettingRefusal::JoinUnencrypted,
         SettingRefusal::CustomerKey,
     ] {
-        lines.push(format!("refusal {}", hex(&Refusal::from(refusal).encode().unwrap())));
+        lines.push(format!("refusal {}", hex::encode(Refusal::from(refusal).encode().unwrap())));
     }
     let encryption_rows = cluster.state.iter().filter(|(key, _)| key[0] == b'&');
     for (key, value) in cluster.s3_rows().into_iter().chain(encryption_rows) {
-        lines.push(format!("row {}:{}", hex(key), hex(value)));
+        lines.push(format!("row {}:{}", hex::encode(key), hex::encode(value)));
     }
     let checksum = Some(Checksum { algorithm: Algorithm::Crc32, digest: vec![9; 4] });
     let manifest = SealedManifest {
         parts: Manifest(vec![PartSummary { size: 300, checksum }]),
         nonces: vec![Nonce::of_part(OwnerId::from_bytes([5; 16]))],
     };
-    lines.push(format!("manifest {}", hex(&manifest.encode().unwrap())));
+    lines.push(format!("manifest {}", hex::encode(manifest.encode().unwrap())));
     // A stored policy names each action by its position.
     lines.extend(
         Action::ALL.iter().enumerate().map(|(bit, it)| format!("action {bit} {}", it.name())),

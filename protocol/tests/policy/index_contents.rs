@@ -1,7 +1,6 @@
 //! The bucket setting that lets search cover the text of documents.
 
 use protocol_base::WallTime;
-use protocol_metadata::metadata::s3::hex;
 use protocol_metadata::metadata::{
     Access, Command, Draft, Effect, FeatureLevel, RequestId, StampedCommand, apply_stamped, query,
 };
@@ -90,9 +89,9 @@ fn every_indexed_bucket_is_listed() {
 
 #[test]
 fn encodings_are_unchanged() {
-    let encoded = hex(&command_of(index("box", true)).encode().unwrap());
+    let encoded = hex::encode(command_of(index("box", true)).encode().unwrap());
     assert_eq!(encoded, "0103030303030303030303030303030303ac0200330003626f780701");
     let mut cluster = cluster_at(4);
     cluster.admin(index("box", true));
-    assert_eq!(hex(&cluster.state[&b"B\x0cbox"[..]]), "0103626f78");
+    assert_eq!(hex::encode(&cluster.state[&b"B\x0cbox"[..]]), "0103626f78");
 }

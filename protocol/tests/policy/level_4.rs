@@ -1,7 +1,7 @@
 //! Conditions mean what they mean in IAM, and no command skips one. Level 3 keeps its results.
 
 use protocol_metadata::metadata::policy::Header;
-use protocol_metadata::metadata::s3::{NewObject, UserMetadata, hex};
+use protocol_metadata::metadata::s3::{NewObject, UserMetadata};
 use protocol_metadata::metadata::{Command, FeatureLevel, RequestId, StampedCommand};
 use protocol_samples::ops;
 
@@ -187,7 +187,7 @@ fn signature_conditions_wait_for_level_4_and_keep_their_encoding() {
         Command { request: RequestId([3; 16]), at: Default::default(), actor: Actor::System, op };
     let entry = StampedCommand { command, reading: None, client: Some(context) };
     assert_eq!(
-        hex(&entry.encode().unwrap()),
+        hex::encode(entry.encode().unwrap()),
         "030000040701310801310901310a013101030303030303030303030303030303030000330003626f780001010100030101020004626f782f010001080904010506000000"
     );
 }

@@ -1,7 +1,6 @@
 //! Golden vectors for the commands, refusals and rows of user quotas. They must never change.
 
 use protocol_base::limits::USAGE_COUNT_STEP;
-use protocol_metadata::metadata::s3::hex;
 use protocol_metadata::metadata::{Op, QuotaOp, Refusal, upload_in};
 
 use super::{charge, pin, put, set_quota};
@@ -9,7 +8,7 @@ use crate::cluster::{Cluster, assert_golden, command_line, name};
 
 fn rows(cluster: &Cluster) -> Vec<String> {
     let rows = cluster.state.iter().filter(|(key, _)| key[0] == b'8');
-    rows.map(|(key, value)| format!("row {} {}", hex(key), hex(value))).collect()
+    rows.map(|(key, value)| format!("row {} {}", hex::encode(key), hex::encode(value))).collect()
 }
 
 #[test]
@@ -41,7 +40,7 @@ fn encodings_are_unchanged() {
         Refusal::UserQuotaExceeded { user: name("ann"), limit: 300, used: 7 },
         Refusal::UserBucketsExceeded { user: name("ann"), limit: 300 },
     ] {
-        lines.push(format!("refusal {}", hex(&refusal.encode().unwrap())));
+        lines.push(format!("refusal {}", hex::encode(refusal.encode().unwrap())));
     }
     lines.extend(rows(&cluster));
     assert_golden(&lines, include_str!("golden.txt"));

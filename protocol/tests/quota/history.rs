@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use protocol_base::limits::{THIN_ROWS_STEP, THINNED_VERSIONS_MAX};
 use protocol_metadata::metadata::path_grant::{PathGrantOp, Recipient};
-use protocol_metadata::metadata::s3::{BucketChange, Origin, PutObject, S3Op, hex};
+use protocol_metadata::metadata::s3::{BucketChange, Origin, PutObject, S3Op};
 use protocol_metadata::metadata::share::ShareRefusal;
 use protocol_metadata::metadata::trash::{TrashOp, TrashRefusal};
 use protocol_metadata::metadata::{
@@ -235,10 +235,12 @@ fn the_owner_pays_for_an_upload_only_if_it_is_for_their_bucket() {
     let commands = [thin("docs", true), charge_for("docs", 2), Op::Quota(QuotaOp::Sweep)];
     let mut lines = commands.map(command_line).to_vec();
     let refusal = Refusal::from(TrashRefusal::HistoryFull);
-    lines.push(format!("refusal {}", hex(&refusal.encode().unwrap())));
+    lines.push(format!("refusal {}", hex::encode(refusal.encode().unwrap())));
     let rows = cluster.state.iter();
     let rows =
         rows.filter(|it| matches!(it.0[..], [b'8', 4..=7, ..] | [b'B', 13, ..] | [b'^', 6, ..]));
-    lines.extend(rows.map(|(key, value)| format!("row {} {}", hex(key), hex(value))));
+    lines.extend(
+        rows.map(|(key, value)| format!("row {} {}", hex::encode(key), hex::encode(value))),
+    );
     assert_golden(&lines, include_str!("history.txt"));
 }

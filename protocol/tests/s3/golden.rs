@@ -119,8 +119,8 @@ fn encodings_are_unchanged() {
         let result = cluster.run("admin", op.clone());
         let command =
             Command { request: RequestId([3; 16]), at: cluster.now, actor: Actor::System, op };
-        lines.push(format!("command {}", hex(&command.encode().unwrap())));
-        lines.push(format!("result {}", hex(&encode_answer(&result).unwrap())));
+        lines.push(format!("command {}", hex::encode(command.encode().unwrap())));
+        lines.push(format!("result {}", hex::encode(encode_answer(&result).unwrap())));
     }
     for refusal in [
         S3Refusal::Locked,
@@ -130,15 +130,20 @@ fn encodings_are_unchanged() {
         S3Refusal::DeleteMarker,
         S3Refusal::TooManyUploads,
     ] {
-        lines.push(format!("refusal {}", hex(&Refusal::S3(refusal).encode().unwrap())));
+        lines.push(format!("refusal {}", hex::encode(Refusal::S3(refusal).encode().unwrap())));
     }
     for (key, value) in cluster.s3_rows() {
-        lines.push(format!("row {} {} {}", char::from(key[0]), hex(&key[1..]), hex(value)));
+        lines.push(format!(
+            "row {} {} {}",
+            char::from(key[0]),
+            hex::encode(&key[1..]),
+            hex::encode(value)
+        ));
     }
     let checksum = Some(Checksum { algorithm: Algorithm::Sha1, digest: vec![9; 20] });
     let manifest = Manifest(vec![PartSummary { size: 300, checksum }]);
     let block = manifest.encode().unwrap();
     assert_eq!(Manifest::decode(&block), Ok(manifest));
-    lines.push(format!("manifest {}", hex(&block)));
+    lines.push(format!("manifest {}", hex::encode(&block)));
     assert_golden(&lines, include_str!("golden.txt"));
 }

@@ -3,7 +3,7 @@
 use protocol_base::limits::{S3_PART_BYTES_MIN, S3_UPLOAD_IDLE_MS};
 use protocol_base::{OwnerId, WallTime};
 use protocol_metadata::metadata::s3::{
-    ListedPart, Origin, Part, PutObject, S3Op, S3Refusal, hex, query, select_parts,
+    ListedPart, Origin, Part, PutObject, S3Op, S3Refusal, query, select_parts,
 };
 use protocol_metadata::metadata::{Op, Refusal};
 use protocol_samples::ops;
@@ -85,8 +85,11 @@ fn the_listed_parts_must_be_ordered_uploaded_and_large_enough() {
     }
     let stored = query::parts(&cluster.state, id, 0, 10).unwrap();
     let select = |numbers: &[u32], md5| {
-        let listed =
-            |number: &u32| ListedPart { number: *number, etag: hex(&[md5; 16]), checksum: None };
+        let listed = |number: &u32| ListedPart {
+            number: *number,
+            etag: hex::encode([md5; 16]),
+            checksum: None,
+        };
         select_parts(&stored, &numbers.iter().map(listed).collect::<Vec<_>>())
             .map(|parts| parts.len())
     };

@@ -16,7 +16,7 @@ fn a_date_is_stored_from_level_4_and_its_encoding_is_unchanged() {
     let metadata = UserMetadata::new([("mtime".to_owned(), "7".to_owned())].into()).unwrap();
     let dated = ShareOp::ReceiveWithMetadata { id, name, content, metadata: metadata.clone() };
     // The golden vector of `Receive` covers the fields that both have.
-    let encode = |op: &ShareOp| s3::hex(&postcard::to_allocvec(op).unwrap());
+    let encode = |op: &ShareOp| hex::encode(postcard::to_allocvec(op).unwrap());
     assert_eq!(encode(&dated), format!("03{}01056d74696d650137", &encode(&plain)[2..]));
 
     let op = Op::Share(dated);

@@ -1,7 +1,6 @@
 //! Golden vectors for the commands, refusals and rows of share links. They must never change.
 
 use protocol_base::WallTime;
-use protocol_metadata::metadata::s3::hex;
 use protocol_metadata::metadata::share::{NewShare, ShareOp, ShareRefusal};
 use protocol_metadata::metadata::{Op, PasswordHash, Refusal};
 
@@ -41,10 +40,12 @@ fn encodings_are_unchanged() {
         ShareRefusal::Full,
         ShareRefusal::InvalidName,
     ] {
-        lines.push(format!("refusal {}", hex(&Refusal::from(refusal).encode().unwrap())));
+        lines.push(format!("refusal {}", hex::encode(Refusal::from(refusal).encode().unwrap())));
     }
     let rows = cluster.state.iter().filter(|(key, _)| key[0] == b'~');
-    lines.extend(rows.map(|(key, value)| format!("row {}={}", hex(key), hex(value))));
+    lines.extend(
+        rows.map(|(key, value)| format!("row {}={}", hex::encode(key), hex::encode(value))),
+    );
     let code = stored(&cluster, 101).unlock_code(WallTime::from_unix_millis(300));
     lines.push(format!("code {}", code.unwrap()));
     assert_golden(&lines, include_str!("golden.txt"));

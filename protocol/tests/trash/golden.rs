@@ -1,7 +1,6 @@
 //! Golden vectors for the commands, refusals and rows of the trash. They must never change.
 
 use protocol_base::WallTime;
-use protocol_metadata::metadata::s3::hex;
 use protocol_metadata::metadata::trash::{TrashOp, TrashRefusal};
 use protocol_metadata::metadata::{BucketSetting, Precondition};
 use serde::Serialize;
@@ -10,7 +9,7 @@ use super::{delete, keep_deleted, rename, tag, write};
 use crate::cluster::{Cluster, assert_golden, name, object};
 
 fn line(kind: &str, value: &impl Serialize) -> String {
-    format!("{kind} {}", hex(&postcard::to_stdvec(value).unwrap()))
+    format!("{kind} {}", hex::encode(postcard::to_stdvec(value).unwrap()))
 }
 
 #[test]
@@ -23,8 +22,9 @@ fn encodings_are_unchanged() {
     rename(cluster, "docs/a", "docs/b");
     delete(cluster, "docs/b");
     let rows = cluster.state.iter().filter(|(key, _)| key[0] == b'^');
-    let mut lines: Vec<String> =
-        rows.map(|(key, value)| format!("row {} {}", hex(key), hex(value))).collect();
+    let mut lines: Vec<String> = rows
+        .map(|(key, value)| format!("row {} {}", hex::encode(key), hex::encode(value)))
+        .collect();
 
     let (target, time) = (object("docs/a"), WallTime::from_unix_millis(300));
     let ops = [

@@ -52,7 +52,7 @@ impl Trace {
     #[must_use]
     pub fn digest(&self) -> String {
         let digest = self.hasher.clone().finalize();
-        digest.iter().take(16).map(|byte| format!("{byte:02x}")).collect()
+        hex::encode(&digest[..16])
     }
 
     /// Returns the lines of a verbose trace, in order.

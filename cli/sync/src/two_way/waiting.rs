@@ -88,7 +88,7 @@ const fn wording(
 }
 
 fn digest(text: &str) -> String {
-    Sha256::digest(text).iter().take(ID_BYTES).map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(&Sha256::digest(text)[..ID_BYTES])
 }
 
 /// Counts the paths in each entry of a folder, as in `520 in build/, 12 in letters/`.

@@ -214,7 +214,7 @@ mod tests {
         let salt = *b"sixteen byte pad";
         let stored = PasswordHash { memory_kib: 64, passes: 2, salt, digest: [0; 32] };
         let digest = derive("pässword", &stored).unwrap();
-        let text: String = digest.iter().map(|byte| format!("{byte:02x}")).collect();
+        let text = hex::encode(digest);
         assert_eq!(text, "acd46fa837e2108c8f24a22f33823f5792164b60f9ed5cb835e946526c85231b");
         for memory_kib in [0, u32::MAX] {
             assert!(derive("pässword", &PasswordHash { memory_kib, ..stored }).is_err());

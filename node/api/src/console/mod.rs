@@ -56,7 +56,7 @@ static BUILD: LazyLock<String> = LazyLock::new(|| {
         hash.update(format!("{path} {}\n", bytes.len()));
         hash.update(bytes);
     }
-    hash.finalize().iter().take(8).map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(&hash.finalize()[..8])
 });
 
 /// The files, by their path in `node/console`.

@@ -7,6 +7,7 @@ use futures::stream::{self, StreamExt};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use protocol_base::Fault;
 use protocol_base::dag::directory::{Entry, Listing};
+use quick_xml::escape::escape;
 
 use super::access::BlockReader;
 use super::plain::PAGE_SANDBOX;
@@ -31,7 +32,7 @@ pub(super) fn respond(
         return Ok(response);
     }
     let root = target.proof.first().unwrap_or(&target.cid);
-    let title = escape(&format!("/ipfs/{root}/{}", request.path));
+    let title = escape(format!("/ipfs/{root}/{}", request.path));
     let parent = if target.proof.is_empty() { "" } else { "<tr><td><a href=\"../\">..</a></tr>\n" };
     let head = format!(
         "<!doctype html>\n<html lang=\"en\">\n<meta charset=\"utf-8\">\n\
@@ -67,8 +68,4 @@ fn row(Entry { name, cid, dag_bytes }: &Entry) -> String {
     format!(
         "<tr><td><a href=\"./{link}\"><bdi>{name}</bdi></a><td>{dag_bytes}<td><code>{cid}</code></tr>\n"
     )
-}
-
-fn escape(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }

@@ -69,7 +69,7 @@ pub(super) fn car(
     // The root and a digest of the proof identify the path.
     let proof: Vec<u8> = target.proof.iter().flat_map(|cid| cid.to_bytes()).collect();
     let digest = Cid::of(protocol_base::Codec::Raw, &proof);
-    let path: String = digest.digest()[..8].iter().map(|byte| format!("{byte:02x}")).collect();
+    let path = hex::encode(&digest.digest()[..8]);
     let etag = format!("\"{}.car.{path}.{scope}.dups-{}\"", target.cid, flag(duplicates));
     if let Some(response) = request.not_modified(&etag)? {
         return Ok(response);

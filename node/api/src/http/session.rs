@@ -140,7 +140,7 @@ fn invalid_body(form: &str) -> Failure {
 pub(super) fn new_secret(api: &Api) -> String {
     let mut secret = [0_u8; 32];
     api.node.env().fill_secret(&mut secret);
-    secret.iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(secret)
 }
 
 fn has_quorum(api: &Api) -> bool {

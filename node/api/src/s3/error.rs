@@ -9,6 +9,7 @@ use protocol_metadata::metadata::s3::{S3Refusal, SchemaError};
 use protocol_metadata::metadata::share::ShareRefusal;
 use protocol_metadata::metadata::trash::TrashRefusal;
 use protocol_metadata::metadata::{Bounded, Refusal, SettingRefusal, SourceError};
+use quick_xml::escape::partial_escape;
 use s3s::{S3Error, S3ErrorCode as Code, StdError};
 
 /// An S3 error that `?` can convert Shoal's failures into.
@@ -205,6 +206,6 @@ fn default_message(code: &str) -> &'static str {
 
 /// Returns the body of an S3 error response.
 pub(crate) fn error_document(code: &'static str, message: &str) -> String {
-    let message = message.replace('&', "&amp;").replace('<', "&lt;");
+    let message = partial_escape(message).into_owned();
     ErrorDocument { code: code.to_owned(), message }.render(None)
 }

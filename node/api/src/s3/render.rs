@@ -11,6 +11,7 @@ use axum::response::Response;
 use bytes::Bytes;
 use futures::TryStreamExt as _;
 use protocol_metadata::metadata::s3::is_xml_char;
+use quick_xml::escape::partial_escape;
 
 use super::OperationName;
 
@@ -31,8 +32,7 @@ impl Appendix {
 
 /// Returns an element that contains `text`.
 pub(super) fn element(name: &str, text: &str) -> String {
-    let text = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
-    format!("<{name}>{text}</{name}>")
+    format!("<{name}>{}</{name}>", partial_escape(text))
 }
 
 /// Middleware that adds the [`Appendix`] to an XML response and escapes it. It never alters the

@@ -54,9 +54,7 @@ impl Id {
         let (_, rest) = self.0.split_once(SEPARATOR)?;
         let (sequence, digits) = rest.split_once(SEPARATOR)?;
         let mut entry = [0; 32];
-        for (at, byte) in entry.iter_mut().enumerate() {
-            *byte = u8::from_str_radix(digits.get(2 * at..2 * at + 2)?, 16).ok()?;
-        }
+        hex::decode_to_slice(digits, &mut entry).ok()?;
         Some((u64::from_str_radix(sequence, 16).ok()?, EntryId(entry)))
     }
 

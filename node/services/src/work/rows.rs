@@ -43,7 +43,7 @@ pub(super) async fn read(disk: &impl Disk) -> Result<Stored, DiskError> {
                     stored.rows.push(row);
                 }
                 Err(error) => {
-                    error!(key = %protocol_metadata::metadata::s3::hex(&key), err = %error, "cannot decode a stored job")
+                    error!(key = %hex::encode(&key), err = %error, "cannot decode a stored job")
                 }
             }
         }

@@ -20,7 +20,7 @@ pub(super) fn scanned_page(image: &[u8]) -> String {
     let columns = 2 * WIDTH;
     let rows = 2 * HEIGHT;
     let pixels = image.strip_prefix(format!("P5\n{columns} {rows}\n255\n").as_bytes()).unwrap();
-    let hex: String = pixels.iter().map(|pixel| format!("{pixel:02x}")).collect();
+    let hex = hex::encode(pixels);
     format!(
         "{WIDTH} 0 0 {HEIGHT} 0 0 cm BI /W {columns} /H {rows} /CS /G /BPC 8 /F /AHx ID {hex}> EI"
     )

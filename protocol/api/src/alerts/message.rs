@@ -3,6 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use protocol_base::{Cid, Codec};
+use quick_xml::escape::partial_escape;
 use serde_json::{Value, json};
 
 use super::LONE_MACHINE;
@@ -97,9 +98,7 @@ impl Message {
     }
 
     pub fn for_slack(&self) -> Value {
-        let text =
-            self.code_block().replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
-        json!({ "text": text })
+        json!({ "text": partial_escape(self.code_block()) })
     }
 
     pub fn for_discord(&self) -> Value {

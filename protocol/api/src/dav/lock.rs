@@ -5,7 +5,6 @@
 
 use protocol_base::limits::LOCK_NAME_BYTES_MAX;
 use protocol_base::{Cid, Codec, Fault};
-use protocol_metadata::metadata::s3::hex;
 use protocol_metadata::metadata::{LockName, ObjectName, UserName};
 
 use super::request::LockRequest;
@@ -22,7 +21,7 @@ const HASH_BYTES: usize = 16;
 /// # Errors
 /// None in practice: a bucket name and a hash always fit.
 pub fn lock_name(ObjectName { bucket, key }: &ObjectName) -> Result<LockName, Fault> {
-    let hash = hex(&Cid::of(Codec::Raw, key.as_str().as_bytes()).digest()[..HASH_BYTES]);
+    let hash = hex::encode(&Cid::of(Codec::Raw, key.as_str().as_bytes()).digest()[..HASH_BYTES]);
     LockName::new(&format!("{bucket}{SEPARATOR}{hash}")).map_err(|error| invalid(error.to_string()))
 }
 
@@ -58,7 +57,8 @@ impl Holder {
         // The version and variant bits of a random UUID.
         random[6] = (random[6] & 0x0f) | 0x40;
         random[8] = (random[8] & 0x3f) | 0x80;
-        let uuid = [0..4, 4..6, 6..8, 8..10, 10..16].map(|part| hex(&random[part])).join("-");
+        let uuid =
+            [0..4, 4..6, 6..8, 8..10, 10..16].map(|part| hex::encode(&random[part])).join("-");
         let fits =
             uuid.len() + user.as_str().len() + request.owner.len() + 2 <= LOCK_NAME_BYTES_MAX;
         let owner = if fits { request.owner.clone() } else { user.to_string() };

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
 use protocol_base::{Cid, Codec, Fault, Kind, WallTime};
-use protocol_metadata::metadata::s3::{UserMetadata, hex};
+use protocol_metadata::metadata::s3::UserMetadata;
 
 use super::invalid;
 use super::request::PropertyUpdate;
@@ -124,7 +124,7 @@ fn unix_seconds(text: &str) -> Option<i64> {
 
 fn entry_of(name: &PropertyName) -> String {
     let text = format!("{} {}", name.local, name.namespace);
-    format!("{PREFIX}{}", hex(&Cid::of(Codec::Raw, text.as_bytes()).digest()[..8]))
+    format!("{PREFIX}{}", hex::encode(&Cid::of(Codec::Raw, text.as_bytes()).digest()[..8]))
 }
 
 fn decode(entry: &str, value: &str) -> Option<(PropertyName, String)> {

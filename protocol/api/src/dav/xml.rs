@@ -55,12 +55,8 @@ impl PropertyName {
 #[must_use]
 pub fn escape(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
-    for character in text.chars() {
+    for character in quick_xml::escape::escape(text).chars() {
         match character {
-            '&' => escaped.push_str("&amp;"),
-            '<' => escaped.push_str("&lt;"),
-            '>' => escaped.push_str("&gt;"),
-            '"' => escaped.push_str("&quot;"),
             _ if !is_xml_char(character) => escaped.push(char::REPLACEMENT_CHARACTER),
             _ if character.is_control() => {
                 escaped.push_str(&format!("&#{};", u32::from(character)))

@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use protocol_base::sha256::Hasher;
-use protocol_metadata::metadata::s3::hex;
 
 use super::chunked::Chunked;
 use super::form::FileReader;
@@ -126,7 +125,7 @@ impl BodyDecoder {
         match self.framing {
             Framing::Plain => {}
             Framing::Hashed { hash, expected } => {
-                if hex(&hash.finish()) != expected {
+                if hex::encode(hash.finish()) != expected {
                     return Err(reject!(
                         XAmzContentSHA256Mismatch,
                         "the body does not match x-amz-content-sha256"

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use aws_lc_rs::{digest, hmac};
 use protocol_base::WallTime;
 use protocol_base::date::basic_format;
-use protocol_metadata::metadata::s3::hex;
 
 use super::signature::{check_expiry, check_skew, is_equal, request_date};
 use super::{Form, Head, Result, Signature, encode_path, number, parse_date, query_headers};
@@ -198,7 +197,7 @@ fn canonical_headers(
 }
 
 fn sha256(bytes: &[u8]) -> String {
-    hex(digest::digest(&digest::SHA256, bytes).as_ref())
+    hex::encode(digest::digest(&digest::SHA256, bytes).as_ref())
 }
 
 /// Verifies the chunks of a body. Each signature covers the previous one, starting with the
@@ -221,11 +220,16 @@ impl ChunkSigner {
     }
 
     pub(super) fn sign(&self, text: &str) -> String {
-        hex(hmac::sign(&self.key, text.as_bytes()).as_ref())
+        hex::encode(hmac::sign(&self.key, text.as_bytes()).as_ref())
     }
 
     pub(super) fn verify_chunk(&mut self, hash: &[u8], provided: &str) -> Result<()> {
-        self.verify("-PAYLOAD", &format!("{}\n{}", sha256(b""), hex(hash)), provided, "a chunk")
+        self.verify(
+            "-PAYLOAD",
+            &format!("{}\n{}", sha256(b""), hex::encode(hash)),
+            provided,
+            "a chunk",
+        )
     }
 
     pub(super) fn verify_trailer(&mut self, canonical: &str, provided: &str) -> Result<()> {

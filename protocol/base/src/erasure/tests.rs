@@ -28,10 +28,6 @@ fn fragments(cid: &Cid, block: &[u8], coding: Coding) -> Vec<Fragment> {
     (1..).map(derive).take(coding.holders()).collect()
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 #[test]
 fn every_subset_of_every_class_decodes() {
     assert_eq!(codings().count(), 21);
@@ -64,7 +60,7 @@ fn fragment_format_is_frozen() {
     let cid = Cid::of(Codec::Raw, &block);
     let stored = |class| {
         let fragment = Fragment::derive(&cid, &block, coding(class), Point::of(peer(1))).unwrap();
-        hex(&fragment.into_bytes())
+        hex::encode(fragment.into_bytes())
     };
     assert_eq!([stored("2+1"), stored("4+2")].join("\n"), include_str!("golden.txt").trim_end());
 }

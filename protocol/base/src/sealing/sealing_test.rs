@@ -36,10 +36,6 @@ fn flips(bytes: &[u8]) -> impl Iterator<Item = Vec<u8>> {
     })
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 #[test]
 fn a_secret_needs_32_bytes_and_ignores_final_line_breaks() {
     let digits = "a".repeat(64);
@@ -72,7 +68,7 @@ fn a_wrapped_key_matches_its_golden_vector() {
         "60d7c278708809383173acdce5821d32",
         "d4129214a1ac6d3e",
     ];
-    assert_eq!(hex(&file), golden.concat());
+    assert_eq!(hex::encode(&file), golden.concat());
     assert_eq!(DataKey::from_wrapped(&file, &secret()), Ok(DATA_KEY));
 }
 
@@ -92,7 +88,7 @@ fn a_wrong_secret_differs_from_a_damaged_file() {
 fn a_value_matches_its_golden_vector_and_opens_only_under_its_key() {
     let stored = cipher().seal_value("metadata", b"key", b"value");
     let golden = ["3fb9a4b103", &"03".repeat(16), "83e3dd199e35ca9354c235be1dcbd7ae"];
-    assert_eq!(hex(&stored), golden.concat());
+    assert_eq!(hex::encode(&stored), golden.concat());
 
     let restarted = Cipher::new(DATA_KEY, [4; 16]);
     let open =
@@ -151,7 +147,10 @@ fn a_record_matches_its_golden_vector() {
         &"03".repeat(16),
         "cf4f0f5495f92a52d84b2d3c2452c5f3",
     ];
-    assert_eq!((hex(&header.encode()), hex(&payload)), (golden.concat(), "3ab0a7a50a".to_owned()));
+    assert_eq!(
+        (hex::encode(header.encode()), hex::encode(&payload)),
+        (golden.concat(), "3ab0a7a50a".to_owned())
+    );
     assert_eq!(header.record_bytes(), 112 + 5);
     assert_eq!(cipher().open_record(&header, payload).unwrap(), "shoal");
     assert_eq!(RecordHeader::decode(&header.encode()), Err(RecordError::Field { field: "kind" }));
@@ -212,10 +211,10 @@ fn backups_match_their_golden_vectors() {
     let golden = |kind, rest| ["53484f414c454e4301", kind, &"02".repeat(32), rest].concat();
     let under_secret = "bb8fb7b5a0219423c57ace26571e86fd5ca8a6ad970a2d5c686ef58525d7d2c5c7e67520";
     let under_data_key = "1e1c11fd8370825ca41c884aba338b2133c69fd1ffecc458733cc6cdb91524fdc50436a1";
-    assert_eq!(hex(&backup(b"rows")), golden("01", under_secret));
-    assert_eq!(hex(&snapshot(b"rows")), golden("02", under_data_key));
+    assert_eq!(hex::encode(backup(b"rows")), golden("01", under_secret));
+    assert_eq!(hex::encode(snapshot(b"rows")), golden("02", under_data_key));
     assert_eq!(
-        hex(Cid::of(Codec::Raw, &snapshot(&vec![0; CHUNK_BYTES + 1])).digest()),
+        hex::encode(Cid::of(Codec::Raw, &snapshot(&vec![0; CHUNK_BYTES + 1])).digest()),
         "3ba012b4c50277c35724e193d4e08c7c6783aa3d35172527f29d8a1eac65f26b"
     );
 }

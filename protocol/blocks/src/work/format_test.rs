@@ -60,7 +60,7 @@ fn encodings_match_golden_vectors() {
     use core::fmt::Write as _;
     let mut found = String::new();
     let mut line = |kind: &str, name: &str, bytes: &[u8]| {
-        let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+        let hex = hex::encode(bytes);
         writeln!(found, "{kind} {name} {hex}").unwrap();
     };
     for (name, message) in messages() {

@@ -56,7 +56,7 @@ mod tests {
         assert_eq!(greeting.roster_from(peer), Some(roster));
         assert_eq!(greeting.roster_from(PeerId::from_public_key([3; 32])), None);
         let bytes = OverlayRequest::Greet(greeting).encode().unwrap();
-        let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+        let hex = hex::encode(&bytes);
         let expected = concat!(
             "010a8139770ea87d175f56a35466c34c7ecccb8d8a91b4ee37a25df60f5b8fc9b394280107010101",
             "01010101010101010101010101010101010101010101010101010101010101022f6101409df23f5a",

@@ -32,7 +32,7 @@ pub struct RequestId(pub [u8; 16]);
 
 impl core::fmt::Debug for RequestId {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        f.write_str(&hex::encode(self.0))
     }
 }
 

@@ -271,7 +271,7 @@ struct Golden(String);
 impl Golden {
     fn line(&mut self, what: &str, bytes: &[u8]) {
         use core::fmt::Write as _;
-        let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+        let hex = hex::encode(bytes);
         writeln!(self.0, "{what} {hex}").unwrap();
     }
 

@@ -37,7 +37,7 @@ impl S3AccessKey {
 impl fmt::Display for S3AccessKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(PREFIX)?;
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02X}"))
+        f.write_str(&hex::encode_upper(self.0))
     }
 }
 
@@ -49,7 +49,7 @@ impl S3SecretKey {
     /// Returns the text that clients sign with: 40 lower-case hexadecimal digits.
     #[must_use]
     pub fn expose(&self) -> String {
-        self.0.iter().map(|byte| format!("{byte:02x}")).collect()
+        hex::encode(self.0)
     }
 }
 

@@ -21,7 +21,7 @@ const BALLOT: Ballot = Ballot { term: 3, node: 300, committed: true };
 /// Asserts that a value encodes to the version byte followed by `expected`, and decodes again.
 fn assert_encoding<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: &T, expected: &str) {
     let bytes = encode("value", value).unwrap();
-    let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+    let hex = hex::encode(&bytes);
     assert_eq!(hex, format!("01{}", expected.replace(' ', "")), "{value:?}");
     assert_eq!(decode::<T>("value", &bytes).as_ref(), Ok(value));
 }

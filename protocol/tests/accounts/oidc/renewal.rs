@@ -276,7 +276,7 @@ fn encodings_are_unchanged() {
     cluster.apply(Actor::System, admit(&cluster, person("2", "dee"))).unwrap();
     let lease = start(&mut cluster, 5).unwrap();
     let refusal = Refusal::from(AccountRefusal::LinkNeedsPassword);
-    let mut lines = vec![format!("refusal {}", hex(&refusal.encode().unwrap()))];
+    let mut lines = vec![format!("refusal {}", hex::encode(refusal.encode().unwrap()))];
     for command in [
         admit(&cluster, staff()),
         op(OidcOp::StartRenewal { user: name("cy"), version: 1, revision: 2 }),
@@ -287,10 +287,12 @@ fn encodings_are_unchanged() {
         op(OidcOp::SetDefaultQuota(Some(500))),
     ] {
         assert_eq!(command.required_level(), FeatureLevel(5));
-        lines.push(format!("op {}", hex(&encode("an operation", &command, 1000).unwrap())));
+        lines.push(format!("op {}", hex::encode(encode("an operation", &command, 1000).unwrap())));
     }
     let rows = cluster.state.iter().filter(|(key, _)| matches!(key[..], [b'$', 24..=27, ..]));
-    lines.extend(rows.map(|(key, value)| format!("row {} {}", hex(key), hex(value))));
+    lines.extend(
+        rows.map(|(key, value)| format!("row {} {}", hex::encode(key), hex::encode(value))),
+    );
     assert_golden(&lines, include_str!("renewal_golden.txt"));
 }
 
@@ -302,9 +304,11 @@ fn encodings_of_level_6_are_unchanged() {
     let mut lines = Vec::new();
     for command in [finish_with(7, None, renewed(true)), op(OidcOp::SetAskConsent(true))] {
         assert_eq!(command.required_level(), FeatureLevel(6));
-        lines.push(format!("op {}", hex(&encode("an operation", &command, 1000).unwrap())));
+        lines.push(format!("op {}", hex::encode(encode("an operation", &command, 1000).unwrap())));
     }
     let rows = cluster.state.iter().filter(|(key, _)| matches!(key[..], [b'$', 28 | 29, ..]));
-    lines.extend(rows.map(|(key, value)| format!("row {} {}", hex(key), hex(value))));
+    lines.extend(
+        rows.map(|(key, value)| format!("row {} {}", hex::encode(key), hex::encode(value))),
+    );
     assert_golden(&lines, include_str!("evidence_golden.txt"));
 }

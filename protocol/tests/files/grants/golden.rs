@@ -1,7 +1,6 @@
 //! Golden vectors for the commands, refusals and rows of path grants and homes. They must never change.
 
 use protocol_base::format::encode;
-use protocol_metadata::metadata::s3::hex;
 use protocol_metadata::metadata::share::ShareRefusal;
 use protocol_metadata::metadata::{Access, Op, SettingOp};
 use serde::Serialize;
@@ -10,7 +9,7 @@ use super::{bucket_at, give, moved, withdraw};
 use crate::cluster::{assert_golden, name};
 
 fn line(kind: &str, value: &impl Serialize) -> String {
-    format!("{kind} {}", hex(&encode("a value", value, usize::MAX).unwrap()))
+    format!("{kind} {}", hex::encode(encode("a value", value, usize::MAX).unwrap()))
 }
 
 #[test]
@@ -35,6 +34,8 @@ fn encodings_are_unchanged() {
     ];
     lines.extend(refusals.iter().map(|refusal| line("refusal", refusal)));
     let rows = drive.cluster.state.iter().filter(|(key, _)| b"(=".contains(&key[0]));
-    lines.extend(rows.map(|(key, value)| format!("row {}={}", hex(key), hex(value))));
+    lines.extend(
+        rows.map(|(key, value)| format!("row {}={}", hex::encode(key), hex::encode(value))),
+    );
     assert_golden(&lines, include_str!("golden.txt"));
 }

@@ -4,7 +4,7 @@ use protocol_base::OwnerId;
 use protocol_metadata::metadata::accounts::handover::Holding;
 use protocol_metadata::metadata::path_grant::PathGrantOp;
 use protocol_metadata::metadata::path_grant::history::SharedHistory;
-use protocol_metadata::metadata::s3::{self, PageQuery, hex};
+use protocol_metadata::metadata::s3::{self, PageQuery};
 use protocol_metadata::metadata::{Access, FeatureLevel, Op};
 
 use super::handover::step;
@@ -88,6 +88,8 @@ fn encodings_are_unchanged() {
     assert!(ops.iter().all(|op| op.required_level() == FeatureLevel(5)));
     let mut lines = ops.map(command_line).to_vec();
     let rows = drive.cluster.state.iter().filter(|(key, _)| matches!(key[..], [b'=', 11..=13, ..]));
-    lines.extend(rows.map(|(key, value)| format!("row {}={}", hex(key), hex(value))));
+    lines.extend(
+        rows.map(|(key, value)| format!("row {}={}", hex::encode(key), hex::encode(value))),
+    );
     assert_golden(&lines, include_str!("history.txt"));
 }

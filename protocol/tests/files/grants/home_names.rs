@@ -184,6 +184,6 @@ fn the_command_and_the_refusal_keep_their_encoding() {
     let command = command_line(make_private("box"));
     assert!(command.ends_with("0003626f7809"), "{command}");
     let refusal = SettingRefusal::HomeOfAnother { bucket: name("box"), own: Some(name("own")) };
-    let encoded = s3::hex(&Refusal::from(refusal).encode().unwrap());
+    let encoded = hex::encode(Refusal::from(refusal).encode().unwrap());
     assert!(encoded.ends_with("1203626f7801036f776e"), "{encoded}");
 }

@@ -2,7 +2,7 @@
 
 use protocol_base::limits::HISTORY_MS_MIN;
 use protocol_metadata::metadata::path_grant::history::SharedHistory;
-use protocol_metadata::metadata::s3::{Versioning, hex};
+use protocol_metadata::metadata::s3::Versioning;
 use protocol_metadata::metadata::trash::late_edit::EditBase;
 use protocol_metadata::metadata::trash::{TrashOp, renamed_folder};
 use protocol_metadata::metadata::{Access, Op, Precondition};
@@ -122,8 +122,10 @@ fn encodings_of_level_7_are_unchanged() {
     drive.script("put a/x 1; mv a/x b/x");
     drive.run(report("a/", "b/"));
     let rows = drive.cluster.state.iter().filter(|(key, _)| key.starts_with(b"^\x0a"));
-    let mut lines = Vec::from_iter(rows.map(|(key, value)| format!("{} {}", hex(key), hex(value))));
-    lines.push(hex(&postcard::to_stdvec(&report("a/", "b/")).unwrap()));
+    let mut lines = Vec::from_iter(
+        rows.map(|(key, value)| format!("{} {}", hex::encode(key), hex::encode(value))),
+    );
+    lines.push(hex::encode(postcard::to_stdvec(&report("a/", "b/")).unwrap()));
     assert_eq!(
         lines,
         [

@@ -2,7 +2,6 @@
 
 use protocol_base::WallTime;
 use protocol_metadata::metadata::files::sharing;
-use protocol_metadata::metadata::s3::hex;
 use protocol_metadata::metadata::share::{Scope, ShareOp, Volume};
 use protocol_metadata::metadata::trash::{self, RevertAction, TrashOp, lineage};
 use protocol_metadata::metadata::{Access, FeatureLevel, Op, Precondition, SettingOp, query};
@@ -154,6 +153,8 @@ fn encodings_are_unchanged() {
     assert!(ops.iter().all(|op| op.required_level() == FeatureLevel(5)));
     let mut lines = ops.map(command_line).to_vec();
     let rows = drive.cluster.state.iter().filter(|(key, _)| matches!(key[..], [b'*', 8 | 9, ..]));
-    lines.extend(rows.map(|(key, value)| format!("row {}={}", hex(key), hex(value))));
+    lines.extend(
+        rows.map(|(key, value)| format!("row {}={}", hex::encode(key), hex::encode(value))),
+    );
     assert_golden(&lines, include_str!("restores.txt"));
 }

@@ -26,7 +26,7 @@ impl Log {
 
 /// Returns the first bytes of a log entry in hexadecimal.
 fn hex_prefix(bytes: &[u8]) -> String {
-    bytes.iter().take(SHOWN_BYTES).map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(&bytes[..bytes.len().min(SHOWN_BYTES)])
 }
 
 #[cfg(test)]

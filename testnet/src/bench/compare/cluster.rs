@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use tempfile::TempDir;
 
-use crate::bench::s3::{self, Credentials, hex};
+use crate::bench::s3::{self, Credentials};
 use crate::chaos::real_disks::measured::MeasuredDisks;
 use crate::harness::cables::Cable;
 use crate::harness::{Testnet, UpOptions, log_tail};
@@ -178,5 +178,5 @@ impl Drop for Cluster {
 pub(super) fn random_hex(length: usize) -> anyhow::Result<String> {
     let mut bytes = vec![0_u8; length];
     rustix::rand::getrandom(&mut bytes[..], rustix::rand::GetRandomFlags::empty())?;
-    Ok(hex(&bytes))
+    Ok(hex::encode(&bytes))
 }

@@ -10,7 +10,7 @@ use reqwest::header::HeaderValue;
 use reqwest::{Body, Method, RequestBuilder, Response};
 
 use super::payload::{Object, Payloads};
-use super::sigv4::{Credentials, Signer, hex};
+use super::sigv4::{Credentials, Signer};
 
 const BUCKET: &str = "bench";
 const UNSIGNED_PAYLOAD: &str = "UNSIGNED-PAYLOAD";
@@ -91,7 +91,7 @@ impl Client {
                 ("PUT", self.put(endpoint, &path, object, UNSIGNED_PAYLOAD).await.map(drop))
             }
             Request::SignedPut(object, hash) => {
-                ("PUT", self.put(endpoint, &path, object, &hex(&hash)).await.map(drop))
+                ("PUT", self.put(endpoint, &path, object, &hex::encode(hash)).await.map(drop))
             }
             Request::Get(object) => {
                 let request = self.request(Method::GET, endpoint, &path, UNSIGNED_PAYLOAD);

@@ -11,7 +11,7 @@ use crate::sigv4;
 pub(super) use batch::{Batch, Target};
 pub(super) use client::{PAGE_KEYS, Request};
 pub(super) use payload::{Object, Payloads};
-pub(super) use sigv4::{Credentials, hex};
+pub(super) use sigv4::Credentials;
 
 /// Creates an S3 key in the first cluster. Returns it with the `HOST:PORT` of each peer's S3 listener.
 pub(super) async fn enable(net: &mut Testnet) -> anyhow::Result<(Credentials, Vec<String>)> {

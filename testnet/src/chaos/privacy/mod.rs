@@ -123,7 +123,7 @@ fn counts(observed: &Observed, changes: u64, entries: u64) -> anyhow::Result<()>
 /// Returns the encodings in which a CID could leak: the raw digest, the tail of the CID string, the
 /// tail of the hex digest, and the DHT provider key.
 fn forms(cid: &Cid) -> [Vec<u8>; 4] {
-    let (text, digits) = (cid.to_string(), cid.digest().map(|byte| format!("{byte:02x}")).concat());
+    let (text, digits) = (cid.to_string(), hex::encode(cid.digest()));
     let end = |text: &str| text.as_bytes()[text.len() - 32..].to_vec();
     [cid.digest().to_vec(), end(&text), end(&digits), ProviderKey::of(cid).0.to_vec()]
 }

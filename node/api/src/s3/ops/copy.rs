@@ -7,7 +7,7 @@ use protocol_metadata::metadata::path_grant::history::SharedHistory;
 use protocol_metadata::metadata::policy::{Action, Operation};
 use protocol_metadata::metadata::s3::{
     Attributes, LifecycleRule, NewObject, Origin, PutObject, ReadCondition, ReadVerdict, S3Op,
-    S3Refusal, Version, VersionId, hex, query,
+    S3Refusal, Version, VersionId, query,
 };
 use protocol_metadata::metadata::{Content, ObjectKey, ObjectName, Refusal, Source};
 use s3s::S3ErrorCode;
@@ -229,7 +229,7 @@ pub(in crate::s3) async fn part(
     let payload = Payload::of_content(call, &readable, range, None).await?;
     let digests = slot.fill(call, payload).await?;
     let mut result = CopyPartResult {
-        e_tag: Some(ETag::Strong(hex(&digests.md5))),
+        e_tag: Some(ETag::Strong(hex::encode(digests.md5))),
         last_modified: Some(fields::timestamp(call.node.env().wall())),
         ..Default::default()
     };

@@ -4,7 +4,7 @@ use protocol_api::s3::customer_key::{Nonce, ObjectKey};
 use protocol_base::WallTime;
 use protocol_base::limits::{LIST_ROWS_MAX, S3_PARTS_MAX};
 use protocol_metadata::metadata::s3::{
-    self, Algorithm, Multipart, S3Op, S3Outcome, S3Refusal, hex, query,
+    self, Algorithm, Multipart, S3Op, S3Outcome, S3Refusal, query,
 };
 use protocol_metadata::metadata::{ObjectName, Op, Outcome, Source};
 use s3s::dto::*;
@@ -149,7 +149,7 @@ pub(in crate::s3) async fn upload_part(
     let payload = Payload::of_request(call, input.body, input.content_length)?;
     let slot = Slot::open(call, &input.key, &input.upload_id, input.part_number).await?;
     let digests = slot.fill(call, payload).await?;
-    let e_tag = Some(ETag::Strong(hex(&digests.md5)));
+    let e_tag = Some(ETag::Strong(hex::encode(digests.md5)));
     let mut output = UploadPartOutput { e_tag, ..Default::default() };
     set_checksum!(output, digests.checksum.as_ref().map(digest::text_of));
     Ok(output)
@@ -190,7 +190,7 @@ pub(in crate::s3) async fn parts(call: &Call, input: ListPartsInput) -> Result<L
     let parts = found.iter().map(|part| {
         let mut listed = Part {
             part_number: Some(fields::int(part.number)),
-            e_tag: Some(ETag::Strong(hex(&part.md5))),
+            e_tag: Some(ETag::Strong(hex::encode(part.md5))),
             size: Some(fields::long(part.size)),
             last_modified: Some(fields::timestamp(part.modified)),
             ..Default::default()

@@ -158,21 +158,17 @@ fn golden() -> Vec<(Message, String)> {
             of(&format!(
                 "1a56 0a52 0a20{} 10ac02 1802 2001 2a026130 32027a31 388080808004 4005 4a17{} 1001",
                 "01".repeat(32),
-                hex(b"/ip4/127.0.0.1/tcp/4779")
+                hex::encode(b"/ip4/127.0.0.1/tcp/4779")
             )),
         ),
     ]
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[test]
 fn messages_match_golden_vectors() {
     for (message, expected) in golden() {
         let frame = message.encode().unwrap();
-        assert_eq!(hex(&frame.head), expected, "{message:?}");
+        assert_eq!(hex::encode(&frame.head), expected, "{message:?}");
         assert_eq!(frame.body.as_ref(), if message.has_body() { b"block" as &[u8] } else { b"" });
         assert_eq!(Message::decode(&frame), Ok(message));
     }

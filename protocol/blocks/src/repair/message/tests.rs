@@ -7,10 +7,6 @@ use protocol_base::{Codec, Prng};
 use super::*;
 use crate::repair::testing::{peer, row};
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 fn key() -> RowKey {
     let cid = Cid::from_digest(Codec::DagPb, [0xAB; 32]);
     RowKey { cid, owner: OwnerId::from_bytes([0xCD; 16]) }
@@ -82,7 +78,7 @@ fn encodings_match_golden_vectors() {
         format!("0104{epoch}0002000000010001000001{block}{owner}"),
     ];
     for (request, expected) in requests.iter().zip(expected) {
-        assert_eq!(hex(&request.encode()), expected, "{request:?}");
+        assert_eq!(hex::encode(request.encode()), expected, "{request:?}");
     }
     let row = Row { cid: key().cid, owner: key().owner, root: true, bytes: 0x10_0000 };
     let responses = [
@@ -102,7 +98,7 @@ fn encodings_match_golden_vectors() {
         format!("01060001{block}001000000001{owner}0101"),
     ];
     for (answer, expected) in responses.iter().zip(expected) {
-        assert_eq!(hex(&answer.encode()), expected, "{answer:?}");
+        assert_eq!(hex::encode(answer.encode()), expected, "{answer:?}");
     }
 }
 

@@ -66,10 +66,6 @@ fn clusters(count: u8) -> Vec<ClusterStatus> {
     (0..count).map(status).collect()
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 /// Returns a snippet as the requester sees it.
 fn received(snippet: Snippet) -> Snippet {
     let sent = ContentResponse::Found(vec![ContentHit { entry: entry(), snippet: Some(snippet) }]);
@@ -124,7 +120,7 @@ fn requests_match_their_golden_vectors() {
     ] {
         let bytes = request.to_overlay(CLUSTER).unwrap().encode().unwrap();
         assert_eq!(
-            hex(&bytes),
+            hex::encode(&bytes),
             format!("010173686f616c2f636f6e74656e74732f{marker_and_length}01{CLUSTER}{body}")
         );
         // An older peer decodes the request, and takes it to be for another cluster's catalog.
@@ -141,7 +137,7 @@ fn responses_match_their_golden_vectors() {
     let snippet = Snippet { text: "a b".to_owned(), marks: vec![0..1, 2..3], page: Some(9) };
     let hit = ContentHit { entry: entry(), snippet: Some(snippet) };
     // The catalog's tests cover the encoding of entries.
-    let signed = hex(&encode("an entry", &hit.entry, usize::MAX).unwrap()[1..]);
+    let signed = hex::encode(&encode("an entry", &hit.entry, usize::MAX).unwrap()[1..]);
     let bare = ContentHit { snippet: None, ..hit.clone() };
     let ranked =
         RankedHit::new(bare, Tier::Partial, Strength::of(2.5, &(2.0..4.0)), &["cod".into()]);
@@ -154,7 +150,7 @@ fn responses_match_their_golden_vectors() {
     ] {
         let carrier = response.to_overlay().unwrap();
         let OverlayResponse::Compared(body) = &carrier else { panic!("{carrier:?}") };
-        assert_eq!(hex(body), expected);
+        assert_eq!(hex::encode(body), expected);
         assert_eq!(ContentResponse::from_overlay(&carrier), Ok(Some(response)));
     }
 }

@@ -224,5 +224,5 @@ pub fn signing_key(source: &dyn Source, user: &UserName) -> Result<Option<String
     let created: u64 = table::get(source, &metadata::keys::user_created(user))?.unwrap_or(0);
     let label = format!("shoal user key {created} {user}");
     let key = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &seed), label.as_bytes());
-    Ok(Some(metadata::s3::hex(key.as_ref())))
+    Ok(Some(hex::encode(key.as_ref())))
 }

@@ -8,7 +8,7 @@ use protocol_base::limits::USER_METADATA_BYTES_MAX;
 use protocol_base::{Cid, Fault, Kind, WallTime};
 use serde::{Deserialize, Serialize};
 
-use super::{Checksum, ChecksumType, hex};
+use super::{Checksum, ChecksumType};
 use crate::metadata::policy::Acl;
 use crate::metadata::value::ObjectVersion;
 
@@ -222,8 +222,8 @@ impl Attributes {
     #[must_use]
     pub fn etag(&self, root: &Cid) -> String {
         match (&self.md5, &self.assembly) {
-            (Some(md5), None) => hex(md5),
-            (Some(md5), Some(assembly)) => format!("{}-{}", hex(md5), assembly.parts),
+            (Some(md5), None) => hex::encode(md5),
+            (Some(md5), Some(assembly)) => format!("{}-{}", hex::encode(md5), assembly.parts),
             (None, _) => format!("{root}-1"),
         }
     }

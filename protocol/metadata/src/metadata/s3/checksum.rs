@@ -145,7 +145,7 @@ mod tests {
                 let first = crc_of(algorithm, head);
                 let second = crc_of(algorithm, tail);
                 let joined = first.concat(&second, tail.len() as u64).unwrap();
-                assert_eq!(crate::metadata::s3::hex(&joined.digest), check);
+                assert_eq!(hex::encode(&joined.digest), check);
             }
         }
     }

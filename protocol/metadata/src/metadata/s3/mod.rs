@@ -55,10 +55,3 @@ pub(super) use packed::PackedAttributes;
 pub const S3_REGION: &str = "us-east-1";
 
 const DAY_MS: u64 = 86_400_000;
-
-/// Returns `bytes` as lower-case hexadecimal digits.
-#[must_use]
-pub fn hex(bytes: &[u8]) -> String {
-    let nibbles = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
-    nibbles.filter_map(|nibble| char::from_digit(nibble.into(), 16)).collect()
-}

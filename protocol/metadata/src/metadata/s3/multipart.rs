@@ -7,7 +7,7 @@ use protocol_base::limits::{BLOCK_BYTES_MAX, S3_PART_BYTES_MIN};
 use protocol_base::{Cid, OwnerId, WallTime};
 use serde::{Deserialize, Serialize};
 
-use super::{Algorithm, Checksum, ChecksumType, NewObject, S3Refusal, hex};
+use super::{Algorithm, Checksum, ChecksumType, NewObject, S3Refusal};
 use crate::metadata::name::{ObjectKey, UserName};
 
 /// An unfinished multipart upload.
@@ -77,7 +77,7 @@ pub fn select_parts(stored: &[Part], listed: &[ListedPart]) -> Result<Vec<Part>,
     let find = |listed: &ListedPart| {
         let index = stored.binary_search_by_key(&listed.number, |part| part.number).ok();
         let part = index.and_then(|index| stored.get(index)).filter(|part| {
-            hex(&part.md5).eq_ignore_ascii_case(&listed.etag)
+            hex::encode(part.md5).eq_ignore_ascii_case(&listed.etag)
                 && (listed.checksum.is_none() || listed.checksum == part.checksum)
         });
         part.cloned().ok_or(S3Refusal::InvalidPart(listed.number))

@@ -14,7 +14,6 @@ use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::policy::{Action, Operation, PublicAccessBlock, RequestContext, Rights};
 use crate::metadata::principal::Principal;
 use crate::metadata::refusal::Refusal;
-use crate::metadata::s3::hex;
 use crate::metadata::source::{Source, SourceError};
 use crate::metadata::value::ObjectVersion;
 use crate::metadata::{feature, query, table};
@@ -230,7 +229,7 @@ impl Share {
         let key = hmac::Key::new(hmac::HMAC_SHA256, &self.password?.digest);
         let until = until.as_unix_millis();
         let tag = hmac::sign(&key, &[&self.secret.0[..], &until.to_be_bytes()[..]].concat());
-        Some(format!("{until}.{}", hex(tag.as_ref())))
+        Some(format!("{until}.{}", hex::encode(tag.as_ref())))
     }
 
     /// Returns whether `code` came from [`Self::unlock_code`] and is still valid.

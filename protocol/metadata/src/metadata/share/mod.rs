@@ -25,7 +25,6 @@ use super::name::{BucketName, Label, ObjectKey, ObjectName, UserName};
 use super::path_grant::PathGrantOp;
 use super::refusal::Refusal;
 use super::s3::UserMetadata;
-use super::s3::hex;
 use super::value::Content;
 
 pub use access::Inactive;
@@ -39,7 +38,7 @@ impl ShareSecret {
     /// Returns the text in the URL: 32 lower-case hexadecimal digits.
     #[must_use]
     pub fn expose(&self) -> String {
-        hex(&self.0)
+        hex::encode(self.0)
     }
 }
 

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use cli_base::platform::names::System;
+use quick_xml::escape::partial_escape;
 
 const SYSTEMD_UNIT: &str = "shoal-folders.service";
 const LAUNCHD_LABEL: &str = "shoal.folders";
@@ -106,10 +107,10 @@ WantedBy=default.target
     }
 
     fn launchd_agent(&self) -> ServiceDefinition {
-        let program = xml_escape(&self.program);
+        let program = partial_escape(&self.program);
         let mut environment = String::new();
         for (name, value) in &self.variables {
-            environment += &format!("<key>{name}</key><string>{}</string>", xml_escape(value));
+            environment += &format!("<key>{name}</key><string>{}</string>", partial_escape(value));
         }
         let text = format!(
             r#"<?xml version="1.0" encoding="UTF-8"?>
@@ -166,10 +167,6 @@ WantedBy=default.target
 
 fn systemd_quote(text: &str) -> String {
     format!("\"{}\"", text.replace('\\', r"\\").replace('"', "\\\"").replace('%', "%%"))
-}
-
-fn xml_escape(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }
 
 /// Quotes a literal string. PowerShell also ends one at a typographic single quote.
