@@ -30,6 +30,7 @@ pub mod sealing;
 pub mod sha256;
 pub mod time;
 pub mod timeouts;
+mod token_bucket;
 pub mod topology;
 pub mod wire;
 
@@ -38,3 +39,4 @@ pub use error::{Fault, Kind};
 pub use id::{ClusterId, OwnerId, PeerId};
 pub use prng::Prng;
 pub use time::{Instant, WallTime};
+pub use token_bucket::TokenBucket;

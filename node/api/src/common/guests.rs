@@ -15,7 +15,7 @@ use lru::LruCache;
 use node_drivers::env::real::RealEnv;
 use node_runtime::env::Env;
 use protocol_base::limits::UNREAD_MAX;
-use protocol_base::{Fault, Instant, Kind};
+use protocol_base::{Fault, Instant, Kind, TokenBucket};
 use tokio::sync::{mpsc, oneshot};
 use tracing::debug;
 
@@ -40,25 +40,24 @@ const BURST_WINDOW: Duration = Duration::from_secs(1);
 
 const SLICE_BYTES_MAX: usize = 256 << 10;
 
-/// A token bucket, stored as the time at which it is full again.
+/// A limit in units per second.
 struct RateLimiter {
     per_second: u64,
-    full_at: Mutex<Instant>,
+    bucket: Mutex<TokenBucket>,
 }
 
 impl RateLimiter {
     fn new(per_second: u64) -> Self {
-        Self { per_second: per_second.max(1), full_at: Mutex::new(Instant::from_nanos(0)) }
+        Self { per_second: per_second.max(1), bucket: Mutex::new(TokenBucket::new(BURST_WINDOW)) }
     }
 
     /// Reserves `units` and returns how long to wait. Reserves nothing if that exceeds `wait_max`.
     fn reserve(&self, units: u64, wait_max: Duration, now: Instant) -> Option<Duration> {
         let cost = Duration::from_nanos(units.saturating_mul(1_000_000_000) / self.per_second);
-        let mut full_at = self.full_at.lock().unwrap_or_else(PoisonError::into_inner);
-        let later = now.max(*full_at).after(cost);
-        let wait = later.since(now).saturating_sub(BURST_WINDOW);
+        let mut bucket = self.bucket.lock().unwrap_or_else(PoisonError::into_inner);
+        let wait = bucket.wait(now, cost);
         (wait <= wait_max).then(|| {
-            *full_at = later;
+            bucket.charge(now, cost);
             wait
         })
     }

@@ -9,7 +9,7 @@ use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use lru::LruCache;
-use protocol_base::{Fault, Instant};
+use protocol_base::{Fault, Instant, TokenBucket};
 
 use super::client::network_of;
 use super::session_store::SecretHash;
@@ -56,14 +56,13 @@ impl ThrottleKey {
 pub(super) struct Charge(Vec<ThrottleKey>);
 
 pub(super) struct Throttle {
-    /// When each token bucket is full again.
-    full_at: LruCache<ThrottleKey, Instant>,
+    charged: LruCache<ThrottleKey, TokenBucket>,
     trusted: LruCache<Guesser, ()>,
 }
 
 impl Default for Throttle {
     fn default() -> Self {
-        Self { full_at: LruCache::sparse(BUCKETS_MAX), trusted: LruCache::sparse(TRUSTED_MAX) }
+        Self { charged: LruCache::sparse(BUCKETS_MAX), trusted: LruCache::sparse(TRUSTED_MAX) }
     }
 }
 
@@ -82,12 +81,8 @@ impl Throttle {
     /// Returns `busy` if no guess is left. A rejected guess costs nothing, so it cannot prolong
     /// the wait.
     pub(super) fn check(&self, guesser: Guesser, now: Instant) -> Result<(), Fault> {
-        let wait_for = |bucket: ThrottleKey| {
-            let (burst, interval) = bucket.limit();
-            let full_at = self.full_at.peek(&bucket).map_or(now, |at| now.max(*at));
-            full_at.since(now).saturating_sub(interval * (burst - 1))
-        };
-        let wait = self.buckets(guesser).into_iter().map(wait_for).max().unwrap_or_default();
+        let wait_for = |key: ThrottleKey| Some(self.charged.peek(&key)?.wait(now, key.limit().1));
+        let wait = self.buckets(guesser).into_iter().filter_map(wait_for).max().unwrap_or_default();
         if wait.is_zero() {
             return Ok(());
         }
@@ -102,8 +97,10 @@ impl Throttle {
         self.check(guesser, now)?;
         let buckets = self.buckets(guesser);
         for bucket in &buckets {
-            let full_at = self.full_at.get_or_insert_mut(*bucket, || now);
-            *full_at = now.max(*full_at).after(bucket.limit().1);
+            let (burst, interval) = bucket.limit();
+            self.charged
+                .get_or_insert_mut(*bucket, || TokenBucket::new(interval * burst))
+                .charge(now, interval);
         }
         Ok(Charge(buckets))
     }
@@ -112,9 +109,8 @@ impl Throttle {
     /// come from someone else at the same address.
     pub(super) fn refund(&mut self, Charge(buckets): Charge) {
         for bucket in buckets {
-            if let Some(full_at) = self.full_at.peek_mut(&bucket) {
-                let interval = u64::try_from(bucket.limit().1.as_nanos()).unwrap_or(u64::MAX);
-                *full_at = Instant::from_nanos(full_at.as_nanos().saturating_sub(interval));
+            if let Some(charged) = self.charged.peek_mut(&bucket) {
+                charged.refund(bucket.limit().1);
             }
         }
     }
@@ -197,6 +193,6 @@ mod tests {
         for number in 0..6000 {
             assert!(throttle.charge(from(&number.to_string(), number), START).is_ok());
         }
-        assert_eq!(throttle.full_at.len(), BUCKETS_MAX.get());
+        assert_eq!(throttle.charged.len(), BUCKETS_MAX.get());
     }
 }

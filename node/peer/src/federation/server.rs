@@ -14,10 +14,9 @@ use node_runtime::env::{Env, GuestRequest};
 use node_services::index::ContentIndex;
 use node_services::meta::Freshness;
 use protocol_base::format::Blob;
-use protocol_base::{Cid, Fault, Kind, PeerId};
+use protocol_base::{Cid, Fault, Kind, PeerId, TokenBucket};
 use protocol_federation::catalog::{
-    Allowance, CopyRequest, Head, OverlayRequest, OverlayResponse, RemainingEntries, SignedEntry,
-    Tally,
+    CopyRequest, Head, OverlayRequest, OverlayResponse, RemainingEntries, SignedEntry, Tally,
 };
 use protocol_federation::follow::FollowerRequest;
 use protocol_federation::search::{ContentRequest, Query};
@@ -73,11 +72,11 @@ struct Capacity {
     slots: Arc<Semaphore>,
     comparing: Semaphore,
     /// `None` if the time for costly requests is unlimited.
-    time: Option<Mutex<Allowance>>,
+    time: Option<Mutex<TokenBucket>>,
 }
 
 impl Capacity {
-    fn new(time: Option<Allowance>) -> Arc<Self> {
+    fn new(time: Option<TokenBucket>) -> Arc<Self> {
         Arc::new(Self {
             slots: Arc::new(Semaphore::new(REQUESTS_MAX)),
             comparing: Semaphore::new(COMPARING_MAX),
@@ -122,7 +121,7 @@ pub(crate) async fn serve<E: Env>(
 ) {
     let for_friends = Capacity::new(None);
     let for_strangers =
-        Capacity::new(Some(Allowance::new(STRANGER_TIME_BURST * STRANGER_TIME_DIVISOR)));
+        Capacity::new(Some(TokenBucket::new(STRANGER_TIME_BURST * STRANGER_TIME_DIVISOR)));
     while let Some(GuestRequest { from, payload, reply }) = requests.recv().await {
         let is_friend = catalogs.links.is_friend_peer(from);
         let capacity = Arc::clone(if is_friend { &for_friends } else { &for_strangers });

@@ -8,7 +8,6 @@
 //! The *overlay* is the network that connects peers of different clusters. A head's *contacts* are the addresses of
 //! some of its cluster's peers. A *pull* brings the local copy of one remote catalog up to date.
 
-mod allowance;
 mod changes;
 mod copy;
 mod digest;
@@ -28,7 +27,6 @@ mod relay;
 mod sources;
 mod state;
 
-pub use allowance::Allowance;
 pub use changes::{RemainingEntries, Tally};
 pub use copy::{CopyRequest, CopyResponse, KnownHead, RangeChanges, VerifiedRange, WantedRange};
 pub use digest::{Digest, EntryStub, Range};

@@ -4,37 +4,14 @@
 //! would never get them. Cluster ids are free to create, so all new clusters share one rate limit.
 //! Only the version of each forwarded head is kept.
 
-use core::time::Duration;
 use std::collections::BTreeMap;
 
 use protocol_base::limits::{
     CATALOG_FORWARD_INTERVAL, CATALOG_HEAD_PAUSE, CATALOG_NEW_BURST, CATALOG_NEW_FORWARD_INTERVAL,
 };
-use protocol_base::{ClusterId, Instant, WallTime, invariant};
+use protocol_base::{ClusterId, Instant, TokenBucket, WallTime, invariant};
 
-use super::{Allowance, CatalogVersion, Head};
-
-/// A rate limiter that allows a burst, and then one event per `pause`.
-#[derive(Clone, Debug)]
-pub(super) struct TokenBucket {
-    pause: Duration,
-    allowance: Allowance,
-}
-
-impl TokenBucket {
-    pub(super) const fn new(burst: u32, pause: Duration) -> Self {
-        Self { pause, allowance: Allowance::new(pause.saturating_mul(burst)) }
-    }
-
-    /// Takes a token, and returns whether one was available.
-    pub(super) fn take(&mut self, now: Instant) -> bool {
-        let has_token = self.allowance.open_at() <= now;
-        if has_token {
-            self.allowance.charge(now, self.pause);
-        }
-        has_token
-    }
-}
+use super::{CatalogVersion, Head};
 
 /// The latest accepted head of a cluster.
 #[derive(Clone, Copy, Debug)]
@@ -65,7 +42,7 @@ pub(super) struct Relay {
 
 impl Relay {
     pub(super) const fn new(clusters_max: usize) -> Self {
-        let new = TokenBucket::new(CATALOG_NEW_BURST, CATALOG_NEW_FORWARD_INTERVAL);
+        let new = TokenBucket::new(CATALOG_NEW_FORWARD_INTERVAL.saturating_mul(CATALOG_NEW_BURST));
         Self { clusters_max, untracked: BTreeMap::new(), new }
     }
 
@@ -80,7 +57,7 @@ impl Relay {
         let cluster = head.cluster();
         let order = head.order();
         let Some(known) = self.untracked.get(&cluster).copied() else {
-            let is_taken = self.new.take(now);
+            let is_taken = self.new.take(now, CATALOG_NEW_FORWARD_INTERVAL);
             if is_taken {
                 self.make_room();
                 self.untracked
@@ -121,7 +98,8 @@ impl Relay {
     ) -> bool {
         let pause = now.since(forwarded_at);
         let part = CATALOG_NEW_FORWARD_INTERVAL * u32::try_from(clusters).unwrap_or(u32::MAX);
-        pause >= CATALOG_FORWARD_INTERVAL && (self.new.take(now) || pause >= part)
+        pause >= CATALOG_FORWARD_INTERVAL
+            && (self.new.take(now, CATALOG_NEW_FORWARD_INTERVAL) || pause >= part)
     }
 
     /// Removes the expired clusters.

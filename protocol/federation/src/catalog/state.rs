@@ -5,9 +5,10 @@ use core::time::Duration;
 
 use bytes::Bytes;
 use protocol_base::limits::{
-    CATALOG_KEPT, CATALOG_RETRY, CATALOG_RETRY_HEARD, CATALOG_RETRY_MAX, CATALOG_TRIAL,
+    CATALOG_CHANGE_PAUSE, CATALOG_CHANGES_FREE, CATALOG_KEPT, CATALOG_RETRY, CATALOG_RETRY_HEARD,
+    CATALOG_RETRY_MAX, CATALOG_TRIAL,
 };
-use protocol_base::{ClusterId, Instant, WallTime, invariant};
+use protocol_base::{ClusterId, Instant, TokenBucket, WallTime, invariant};
 use protocol_metadata::metadata::DisplayName;
 use serde::{Deserialize, Serialize};
 
@@ -104,8 +105,8 @@ pub(super) struct ClusterState {
     pub(super) failures: u32,
     /// Earliest time of the next pull.
     pub(super) next_pull_at: Instant,
-    /// When the time charged for all received entries will have elapsed.
-    pub(super) cost_repaid_at: Instant,
+    /// The limit on received entries.
+    pub(super) changes: TokenBucket,
     /// No pull starts before this time, even if new heads arrive.
     pub(super) throttled_until: Instant,
     /// Pulls that received invalid data since the last success or ban.
@@ -140,7 +141,7 @@ impl ClusterState {
             is_slow: false,
             failures: 0,
             next_pull_at: now,
-            cost_repaid_at: now,
+            changes: TokenBucket::new(CATALOG_CHANGE_PAUSE.saturating_mul(CATALOG_CHANGES_FREE)),
             throttled_until: now,
             violations: 0,
             banned_until: None,

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use libp2p::StreamProtocol;
 use node_runtime::env::GuestProtocol;
+use protocol_base::TokenBucket;
 use protocol_base::limits::{
     JOIN_REQUEST_BYTES_MAX, JOIN_RESPONSE_BYTES_MAX, OVERLAY_REQUEST_BYTES_MAX,
     OVERLAY_RESPONSE_BYTES_MAX,
@@ -18,6 +19,12 @@ pub(super) struct Rate {
     pub(super) burst: u32,
     /// Time to refill one token.
     pub(super) refill_interval: Duration,
+}
+
+impl Rate {
+    pub(super) const fn bucket(self) -> TokenBucket {
+        TokenBucket::new(self.refill_interval.saturating_mul(self.burst))
+    }
 }
 
 /// The limits of one protocol.

@@ -10,31 +10,12 @@ use std::time::{Duration, Instant};
 
 use libp2p::PeerId;
 use lru::LruCache;
+use protocol_base::TokenBucket;
 
 use super::limits::{Limits, Rate, THROTTLE_DELAY_MAX};
 
 /// Number of guests tracked. An evicted guest starts again with full buckets.
 const GUESTS_MAX: NonZeroUsize = NonZeroUsize::new(1024).expect("1024 is not zero");
-
-/// A token bucket.
-#[derive(Clone, Copy, Debug)]
-struct TokenBucket {
-    /// When the bucket is full again.
-    full_at: Instant,
-}
-
-impl TokenBucket {
-    /// Returns the time until the next token is available.
-    fn wait(&self, rate: Rate, now: Instant) -> Duration {
-        let owed = self.full_at.saturating_duration_since(now);
-        (owed + rate.refill_interval)
-            .saturating_sub(rate.refill_interval.saturating_mul(rate.burst))
-    }
-
-    fn count(&mut self, rate: Rate, number: u32, now: Instant) {
-        self.full_at = self.full_at.max(now) + rate.refill_interval.saturating_mul(number);
-    }
-}
 
 /// The request and bandwidth buckets of one guest, or of all guests.
 #[derive(Clone, Copy, Debug)]
@@ -44,46 +25,54 @@ struct Buckets {
 }
 
 impl Buckets {
-    const fn full(now: Instant) -> Self {
-        Self { requests: TokenBucket { full_at: now }, kib: TokenBucket { full_at: now } }
+    const fn full(requests: Rate, kib: Rate) -> Self {
+        Self { requests: requests.bucket(), kib: kib.bucket() }
     }
 }
 
 #[derive(Debug)]
 pub(super) struct RateLimiter {
     limits: Limits,
+    started: Instant,
     all: Buckets,
     guests: LruCache<PeerId, Buckets>,
 }
 
 impl RateLimiter {
     pub(super) fn new(limits: Limits, now: Instant) -> Self {
-        Self { limits, all: Buckets::full(now), guests: LruCache::new(GUESTS_MAX) }
+        let all = Buckets::full(limits.total_requests, limits.total_kib);
+        Self { limits, started: now, all, guests: LruCache::new(GUESTS_MAX) }
     }
 
     /// Counts a request and returns how long to delay its response, or `None` to reject it. A
     /// rejected request consumes no tokens, so it does not affect other guests.
     pub(super) fn admits(&mut self, guest: PeerId, now: Instant) -> Option<Duration> {
         let Limits { peer_requests, total_requests, peer_kib, total_kib, .. } = self.limits;
-        let one = self.guests.get_or_insert_mut(guest, || Buckets::full(now));
-        let pacing = one.requests.wait(peer_requests, now);
+        let now = protocol_base::Instant::ZERO.after(now - self.started);
+        let one = self.guests.get_or_insert_mut(guest, || Buckets::full(peer_requests, peer_kib));
+        let pacing = one.requests.wait(now, peer_requests.refill_interval);
         let is_too_frequent = pacing > self.limits.pacing_max
-            || self.all.requests.wait(total_requests, now) > Duration::ZERO;
-        let wait = one.kib.wait(peer_kib, now).max(self.all.kib.wait(total_kib, now));
+            || self.all.requests.wait(now, total_requests.refill_interval) > Duration::ZERO;
+        let wait = one
+            .kib
+            .wait(now, peer_kib.refill_interval)
+            .max(self.all.kib.wait(now, total_kib.refill_interval));
         if is_too_frequent || wait > THROTTLE_DELAY_MAX {
             return None;
         }
-        one.requests.count(peer_requests, 1, now);
-        self.all.requests.count(total_requests, 1, now);
+        one.requests.charge(now, peer_requests.refill_interval);
+        self.all.requests.charge(now, total_requests.refill_interval);
         Some(wait.max(pacing))
     }
 
     /// Charges a response's size to the bandwidth buckets.
     pub(super) fn charge(&mut self, guest: PeerId, bytes: usize, now: Instant) {
         let kib = u32::try_from(bytes.div_ceil(1 << 10)).unwrap_or(u32::MAX);
-        let one = self.guests.get_or_insert_mut(guest, || Buckets::full(now));
-        one.kib.count(self.limits.peer_kib, kib, now);
-        self.all.kib.count(self.limits.total_kib, kib, now);
+        let Limits { peer_requests, peer_kib, total_kib, .. } = self.limits;
+        let now = protocol_base::Instant::ZERO.after(now - self.started);
+        let one = self.guests.get_or_insert_mut(guest, || Buckets::full(peer_requests, peer_kib));
+        one.kib.charge(now, peer_kib.refill_interval.saturating_mul(kib));
+        self.all.kib.charge(now, total_kib.refill_interval.saturating_mul(kib));
     }
 }
 

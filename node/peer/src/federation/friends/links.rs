@@ -8,8 +8,8 @@ use bytes::Bytes;
 use node_runtime::env::{Env, FriendPeers, Net};
 use node_services::meta::Freshness;
 use protocol_base::format::Blob;
-use protocol_base::{ClusterId, Fault, Instant, PeerId, WallTime};
-use protocol_federation::catalog::{Allowance, Preference};
+use protocol_base::{ClusterId, Fault, Instant, PeerId, TokenBucket, WallTime};
+use protocol_federation::catalog::Preference;
 use protocol_metadata::metadata::friends::{self, Audience, Friend};
 use protocol_metadata::metadata::{Source, follows};
 use tokio::sync::{Mutex as AsyncMutex, Notify, Semaphore};
@@ -85,7 +85,7 @@ struct Link {
     due: Instant,
     /// Until when a due greeting may be left out.
     quiet_until: Instant,
-    commits: Option<Allowance>,
+    commits: Option<TokenBucket>,
     /// A head that the registry has not taken yet.
     head: Option<Bytes>,
     /// The head of the last greeting, and whether a greeting was left out since the registry looked.
@@ -324,12 +324,8 @@ impl Links {
     pub(super) fn may_commit(&self, cluster: ClusterId, now: Instant) -> bool {
         let mut state = self.state();
         let Some(link) = state.links.get_mut(&cluster) else { return true };
-        let commits = link.commits.get_or_insert(Allowance::new(COMMIT_INTERVAL * COMMIT_BURST));
-        let is_allowed = commits.open_at() <= now;
-        if is_allowed {
-            commits.charge(now, COMMIT_INTERVAL);
-        }
-        is_allowed
+        let commits = link.commits.get_or_insert(TokenBucket::new(COMMIT_INTERVAL * COMMIT_BURST));
+        commits.take(now, COMMIT_INTERVAL)
     }
 
     pub(crate) fn status(&self, net: &impl Net, friend: &Friend) -> FriendStatus {

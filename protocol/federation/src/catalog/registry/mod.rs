@@ -17,13 +17,13 @@ use protocol_base::limits::{
     CATALOG_CLOCK_SKEW_MAX, CATALOG_FORWARD_INTERVAL, CATALOG_HEAD_PAUSE, CATALOG_NEW_BURST,
     CATALOG_NEW_PAUSE, CATALOG_REFRESH, CATALOG_RESIDENCY_MIN, CATALOG_TRIAL_SHARE,
 };
-use protocol_base::{ClusterId, Instant, WallTime, invariant};
+use protocol_base::{ClusterId, Instant, TokenBucket, WallTime, invariant};
 
 use super::head::is_expired;
 use super::pace::silent_after;
-use super::relay::{Latest, Relay, TokenBucket};
+use super::relay::{Latest, Relay};
 use super::state::{CatalogState, ClusterState, ClusterStatus};
-use super::{Allowance, CatalogError, CatalogVersion, ClusterRecord, Head, Heads};
+use super::{CatalogError, CatalogVersion, ClusterRecord, Head, Heads};
 
 pub use holding::Holding;
 pub use preferred::Preference;
@@ -85,7 +85,7 @@ pub struct CatalogRegistry {
     relay: Relay,
     preferred: BTreeMap<ClusterId, Preference>,
     /// The limit on pulls from all clusters that are not preferred.
-    strangers: Allowance,
+    strangers: TokenBucket,
     /// Clusters changed since the last [`Self::take_changed`].
     changed: BTreeSet<ClusterId>,
 }
@@ -96,12 +96,12 @@ impl CatalogRegistry {
         Self {
             own_forwarded: None,
             own_issued: None,
-            new: TokenBucket::new(CATALOG_NEW_BURST, CATALOG_NEW_PAUSE),
+            new: TokenBucket::new(CATALOG_NEW_PAUSE.saturating_mul(CATALOG_NEW_BURST)),
             states: BTreeMap::new(),
             former: BTreeMap::new(),
             relay: Relay::new(limits.clusters),
             preferred: BTreeMap::new(),
-            strangers: Allowance::new(preferred::STRANGER_BURST),
+            strangers: TokenBucket::new(preferred::STRANGER_BURST),
             changed: BTreeSet::new(),
             limits,
         }
@@ -242,7 +242,7 @@ impl CatalogRegistry {
         state: ClusterState,
     ) -> HeadOutcome {
         // Cluster ids are free to create, so a burst of new ones may be a Sybil attack.
-        if !state.is_preferred() && !self.new.take(now) {
+        if !state.is_preferred() && !self.new.take(now, CATALOG_NEW_PAUSE) {
             return HeadOutcome::Old;
         }
         let has_room = self.states.len() < self.limits.clusters || self.evict_one(now, wall);

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use protocol_base::invariant::Invariant;
 use protocol_base::limits::{
-    CATALOG_BAN, CATALOG_CHANGE_PAUSE, CATALOG_CHANGES_FREE, CATALOG_FAULTS_MAX, CATALOG_GROWTH,
+    CATALOG_BAN, CATALOG_CHANGE_PAUSE, CATALOG_FAULTS_MAX, CATALOG_GROWTH,
     CATALOG_PULL_PENALTIES_MAX, CATALOG_PULL_PENALTY, CATALOG_PULLS_MAX, CATALOG_RETRY,
     CATALOG_SLOW, CATALOG_SLOW_ENTRY, CATALOG_UNPROVEN_MAX, CATALOG_UNUSED_MAX,
     SUMMARY_CROWDED_PAUSE, SUMMARY_PART_BYTES, SUMMARY_PAUSE, SUMMARY_RATE_BYTES,
@@ -238,9 +238,8 @@ impl CatalogRegistry {
         let is_first =
             state.stored_version.is_none() && matches!(end, PullOutcome::Complete { .. });
         let cost = if is_first { Duration::ZERO } else { CATALOG_CHANGE_PAUSE * taken };
-        state.cost_repaid_at = state.cost_repaid_at.max(now).after(cost);
-        let free = CATALOG_CHANGE_PAUSE * CATALOG_CHANGES_FREE;
-        state.throttled_until = now.after(state.cost_repaid_at.since(now).saturating_sub(free));
+        state.changes.charge(now, cost);
+        state.throttled_until = now.max(state.changes.open_at());
         match end {
             PullOutcome::Complete { version, entries } => {
                 (state.stored_version, state.stored_entries, state.current_at) =
