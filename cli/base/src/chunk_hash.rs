@@ -6,10 +6,11 @@
 //! this process, so no one can construct two chunks that share one.
 
 use std::num::NonZero;
-use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::LazyLock;
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use lru::LruCache;
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::sha256::{self, Digest};
 use protocol_base::{Cid, Codec};
 
@@ -85,7 +86,7 @@ fn recall_or_hash(chunks: &[&[u8]], hash: impl FnOnce(&[&[u8]]) -> Vec<Digest>) 
 fn remembered() -> MutexGuard<'static, LruCache<Fingerprint, Digest>> {
     static DIGESTS: LazyLock<Mutex<LruCache<Fingerprint, Digest>>> =
         LazyLock::new(|| Mutex::new(LruCache::sparse(REMEMBERED_MAX)));
-    DIGESTS.lock().unwrap_or_else(PoisonError::into_inner)
+    DIGESTS.lock()
 }
 
 /// Returns `None` if the chunk is not to be remembered.

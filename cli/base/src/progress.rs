@@ -9,11 +9,12 @@
 
 use std::fs::File;
 use std::io::{self, Write};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
 use indicatif::{HumanDuration, ProgressBar, ProgressDrawTarget};
+use parking_lot::{Mutex, MutexGuard};
 use unicode_width::UnicodeWidthStr;
 
 use crate::layout::elide;
@@ -41,7 +42,7 @@ struct Screen {
 
 impl Screen {
     fn lock() -> MutexGuard<'static, Self> {
-        SCREEN.lock().unwrap_or_else(PoisonError::into_inner)
+        SCREEN.lock()
     }
 
     /// Replaces the bar, and returns the previous one. Uses spaces, as not every Windows console

@@ -1,10 +1,10 @@
 //! Tells the user about each bucket that this process creates, whichever request created it.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use cli_base::{human, output};
+use parking_lot::Mutex;
 use protocol_api::doctor::text::shell_word;
 use protocol_api::{CREATED_BUCKET_HEADER, CreatedBucket, NOT_HOME_HEADER};
 use reqwest::header::HeaderMap;
@@ -33,7 +33,7 @@ pub fn announce(bucket: &CreatedBucket) {
 /// Prints one notice for each bucket, although many writes report it.
 fn warn_once(bucket: &str, text: &str) {
     static ANNOUNCED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
-    if ANNOUNCED.lock().unwrap_or_else(PoisonError::into_inner).insert(bucket.to_owned()) {
+    if ANNOUNCED.lock().insert(bucket.to_owned()) {
         output::warning(text);
     }
 }

@@ -3,9 +3,10 @@
 use std::error::Error;
 use std::net::IpAddr;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::{fs, io};
 
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::{Fault, Kind};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{WebPkiServerVerifier, verify_server_name};
@@ -138,7 +139,7 @@ impl Verifier {
     }
 
     fn roots(&self) -> MutexGuard<'_, Roots> {
-        self.roots.lock().unwrap_or_else(PoisonError::into_inner)
+        self.roots.lock()
     }
 
     /// Returns the cluster's trusted root and its claimed successor, once for each announcement.

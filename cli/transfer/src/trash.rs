@@ -8,8 +8,8 @@ mod retention;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read, Write};
 use std::path::{Component, Path, PathBuf};
-use std::sync::Mutex;
 
+use parking_lot::{Mutex};
 use chrono::{NaiveDateTime, Utc};
 use cli_base::platform;
 use cli_base::target::parents;

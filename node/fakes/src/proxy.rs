@@ -4,16 +4,15 @@
 use std::io;
 use std::net::SocketAddr;
 use std::ops::Range;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, sleep_until};
-
-use crate::lock::lock;
 
 /// How far a connection may fall behind its rate and still catch up. Timers have a resolution of
 /// only 1 ms.
@@ -54,28 +53,28 @@ impl Proxy {
 
     /// Returns the bytes that have passed from the clients to the target.
     pub fn sent(&self) -> u64 {
-        lock(&self.state).sent
+        self.state.lock().sent
     }
 
     /// Returns the bytes that have passed in both directions, and resets the counts.
     pub fn take_traffic(&self) -> u64 {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         std::mem::take(&mut state.sent) + std::mem::take(&mut state.received)
     }
 
     /// Holds back the clients' bytes once [`Self::sent`] has reached `bytes`.
     pub fn set_limit(&self, bytes: u64) {
-        lock(&self.state).limit = Some(bytes);
+        self.state.lock().limit = Some(bytes);
     }
 
     pub fn is_at_limit(&self) -> bool {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         state.limit.is_some_and(|limit| state.sent >= limit)
     }
 
     /// Returns how many connections have been opened.
     pub fn connections(&self) -> usize {
-        lock(&self.state).connections.len()
+        self.state.lock().connections.len()
     }
 
     /// Stops forwarding on the current connections, but keeps them open. New ones work.
@@ -85,19 +84,19 @@ impl Proxy {
 
     /// Like [`Self::freeze`], for the connections with these numbers.
     pub fn freeze_only(&self, numbers: Range<usize>) {
-        lock(&self.state).frozen = numbers;
+        self.state.lock().frozen = numbers;
     }
 
     /// Closes a connection. Connections are numbered from 0 in the order they opened.
     pub fn cut(&self, number: usize) {
-        lock(&self.state).connections[number].abort();
+        self.state.lock().connections[number].abort();
     }
 
     async fn serve(self, listener: TcpListener, target: String) {
         while let Ok((client, _)) = listener.accept().await {
             // If the target is down, the client sees its connection close.
             let Ok(server) = TcpStream::connect(&target).await else { continue };
-            let connections = &mut lock(&self.state).connections;
+            let connections = &mut self.state.lock().connections;
             let relay = self.clone().relay(connections.len(), client, server);
             connections.push(tokio::spawn(relay).abort_handle());
         }
@@ -126,7 +125,7 @@ impl Proxy {
         let mut piece = vec![0; if self.bytes_per_second.is_some() { 4 << 10 } else { 64 << 10 }];
         let mut free_at = Instant::now();
         while let count @ 1.. = from.read(&mut piece).await? {
-            if lock(&self.state).frozen.contains(&number) {
+            if self.state.lock().frozen.contains(&number) {
                 std::future::pending::<()>().await;
             }
             if let Some(rate) = self.bytes_per_second {
@@ -140,9 +139,9 @@ impl Proxy {
                 while self.is_at_limit() {
                     sleep(POLL_INTERVAL).await;
                 }
-                lock(&self.state).sent += count as u64;
+                self.state.lock().sent += count as u64;
             } else {
-                lock(&self.state).received += count as u64;
+                self.state.lock().received += count as u64;
             }
             to.write_all(&piece[..count]).await?;
         }

@@ -1,12 +1,10 @@
 //! A seeded random number generator that several tasks share. Draws follow the deterministic task
 //! order.
 
-use std::sync::Mutex;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use protocol_base::Prng;
-
-use super::lock::lock;
 
 /// A [`Prng`] behind a shared reference.
 #[derive(Debug)]
@@ -19,12 +17,12 @@ impl SharedRng {
 
     /// Returns a number in `0..bound`.
     pub fn below(&self, bound: u64) -> u64 {
-        lock(&self.0).below(bound)
+        self.0.lock().below(bound)
     }
 
     /// Returns true with a probability of `parts` per million.
     pub fn chance_ppm(&self, parts: u64) -> bool {
-        parts > 0 && lock(&self.0).chance(parts, 1_000_000)
+        parts > 0 && self.0.lock().chance(parts, 1_000_000)
     }
 
     /// Returns a duration in `min..=max`.
@@ -35,7 +33,7 @@ impl SharedRng {
 
     /// Returns an independent generator.
     pub fn fork(&self) -> Prng {
-        lock(&self.0).fork()
+        self.0.lock().fork()
     }
 }
 

@@ -1,7 +1,7 @@
 //! A document parser for simulated peers. Its result depends only on a file's bytes and its tools,
 //! unless it is overloaded.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,11 +10,11 @@ use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _};
 use node_peer::objects::ImageDecoder;
 use node_runtime::env::{Extractor, StoredFile, ThumbnailFuture};
+use parking_lot::Mutex;
 use protocol_base::{Fault, Kind, Prng};
 use protocol_federation::text::{Extraction, SkipReason, Text, Tools};
 use tokio_util::sync::CancellationToken;
 
-use crate::lock::lock;
 use crate::{Clock, World};
 
 /// The parser of one machine. Clones share it.
@@ -87,34 +87,34 @@ impl FakeExtractor {
 
     /// Sets about how long a file takes.
     pub fn set_delay(&self, delay: Duration) {
-        lock(&self.state).delay = delay;
+        self.state.lock().delay = delay;
     }
 
     /// Sets how often the parser cannot run.
     pub fn set_failure_percent(&self, percent: u64) {
-        lock(&self.state).failure_percent = percent;
+        self.state.lock().failure_percent = percent;
     }
 
     /// Sets whether [`Self::SLOW`] files time out.
     pub fn set_overloaded(&self, is_overloaded: bool) {
-        lock(&self.state).is_overloaded = is_overloaded;
+        self.state.lock().is_overloaded = is_overloaded;
     }
 
     /// Returns how many extractions have started.
     #[must_use]
     pub fn started(&self) -> usize {
-        lock(&self.state).started
+        self.state.lock().started
     }
 
     /// Returns how many extractions have given a result.
     #[must_use]
     pub fn finished(&self) -> usize {
-        lock(&self.state).finished
+        self.state.lock().finished
     }
 
     /// Counts an extraction, and draws its duration or its failure.
     fn start(&self) -> Result<Duration, Fault> {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let ParserState { prng, delay, failure_percent, started, .. } = &mut *state;
         *started += 1;
         if prng.chance(*failure_percent, 100) {
@@ -140,8 +140,8 @@ impl Extractor for FakeExtractor {
                 file.extend_from_slice(&piece?);
             }
             self.clock.sleep(delay).await;
-            lock(&self.state).finished += 1;
-            if lock(&self.state).is_overloaded && file.starts_with(Self::SLOW.as_bytes()) {
+            self.state.lock().finished += 1;
+            if self.state.lock().is_overloaded && file.starts_with(Self::SLOW.as_bytes()) {
                 return Ok(Extraction { outcome: Err(SkipReason::Timeout), lacked: Tools::NONE });
             }
             Ok(Self::expected(&file, self.tools))

@@ -27,7 +27,7 @@ mod world;
 #[cfg(test)]
 mod world_test;
 
-use node_fakes::{lock, rng};
+use node_fakes::rng;
 
 pub use clock::Clock;
 pub use command::{SimArgs, main};

@@ -7,19 +7,19 @@
 use std::fmt;
 use std::future::Future;
 use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::FutureExt as _;
 use node_runtime::env::{Env, Extractor, Opaque, WebhookClient};
+use parking_lot::Mutex;
 use protocol_base::{Instant, PeerId, Prng, WallTime};
 use tokio::task::AbortHandle;
 
 use super::clock::Clock;
 use super::disk::{Device, DiskProfile, SimDisk};
 use super::extractor::FakeExtractor;
-use super::lock::lock;
 use super::net::SimNet;
 use super::rng::{SharedRng, nanos};
 use super::world::{World, panic_text};
@@ -120,17 +120,17 @@ impl Machine {
 
     /// Sets the document parser of the processes that start from now on.
     pub fn set_extractor(&self, extractor: FakeExtractor) {
-        *lock(&self.extractor) = Some(extractor);
+        *self.extractor.lock() = Some(extractor);
     }
 
     pub fn extractor(&self) -> Option<FakeExtractor> {
-        lock(&self.extractor).clone()
+        self.extractor.lock().clone()
     }
 
     /// Models a slow processor until the process ends. Each computation takes `time`, and so does
     /// each write to the disk, for its copies and checksums.
     pub fn slow_down(&self, time: Duration) {
-        if let Some(process) = lock(&self.process).as_ref() {
+        if let Some(process) = self.process.lock().as_ref() {
             process.compute_nanos.store(nanos(time), Ordering::Relaxed);
         }
         self.device.set_profile(DiskProfile { write: (time, time), ..DiskProfile::default() });
@@ -151,7 +151,7 @@ impl Machine {
     /// Returns whether a process is running.
     #[must_use]
     pub fn is_running(&self) -> bool {
-        lock(&self.process).as_ref().is_some_and(|process| process.is_running())
+        self.process.lock().as_ref().is_some_and(|process| process.is_running())
     }
 
     /// Starts a process and returns its environment. Kills the previous process if it is still
@@ -174,7 +174,7 @@ impl Machine {
             tasks: Mutex::default(),
         });
         self.world.record(format_args!("boot {}", self.address), &[]);
-        *lock(&self.process) = Some(Arc::clone(&process));
+        *self.process.lock() = Some(Arc::clone(&process));
         let net = SimNet::attach(&process);
         let disk = SimDisk::new(Arc::clone(&self.device), Arc::clone(&process));
         SimEnv { net: Opaque::new(net), disk: Opaque::new(disk), process: Opaque::new(process) }
@@ -182,7 +182,7 @@ impl Machine {
 
     /// Crashes the process, if one is running, and applies `loss` to the disk.
     pub fn crash(&self, loss: CrashKind) {
-        let process = lock(&self.process).take();
+        let process = self.process.lock().take();
         if let Some(process) = process {
             self.world.record(format_args!("end {} {loss:?}", self.address), &[]);
             process.terminate();
@@ -236,7 +236,7 @@ impl SimProcess {
             }
         };
         let handle = tokio::spawn(guarded).abort_handle();
-        let mut tasks = lock(&self.tasks);
+        let mut tasks = self.tasks.lock();
         // Drop finished tasks before the list reallocates, to keep it proportional to the running
         // ones.
         if tasks.len() == tasks.capacity() {
@@ -247,7 +247,7 @@ impl SimProcess {
 
     fn terminate(&self) {
         self.running.store(false, Ordering::Relaxed);
-        for task in std::mem::take(&mut *lock(&self.tasks)) {
+        for task in std::mem::take(&mut *self.tasks.lock()) {
             task.abort();
         }
         self.world.network().detach(&self.world, self.peer);

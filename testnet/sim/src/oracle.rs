@@ -3,14 +3,14 @@
 //! The oracle is passive: clients and checks report to it, and it never queries a node.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use protocol_base::dag::{Chunker, FileBuilder, Splitter};
 use protocol_base::{Cid, Codec, Kind};
 
 use super::history::{ObservedVersion, Operation, Request, Response};
-use super::lock::lock;
 use super::properties::log_consistency::Log;
 use super::properties::{Property, Violation, linearizability};
 use super::world::World;
@@ -111,7 +111,7 @@ impl Oracle {
     pub fn acknowledged(&self, object: Object, began: u64) -> u64 {
         let Object { cid, gateway, .. } = object;
         self.world.record(format_args!("acknowledged {cid} by {gateway}"), &[]);
-        let mut shared = lock(&self.shared);
+        let mut shared = self.shared.lock();
         let overlaps = shared.deleting.contains_key(&cid)
             || shared.deleted.get(&cid).is_some_and(|ended| *ended >= began);
         if !overlaps {
@@ -125,7 +125,7 @@ impl Oracle {
     /// acknowledgements so far.
     pub fn uploaded(&self, root: Cid, began: u64) -> u64 {
         let now = self.world.clock().nanos();
-        let mut shared = lock(&self.shared);
+        let mut shared = self.shared.lock();
         shared.uploads.push((root, began, now));
         shared.stats.acknowledged += 1;
         shared.stats.acknowledged
@@ -134,14 +134,14 @@ impl Oracle {
     /// Records a power cut on any machine.
     pub fn power_failed(&self) {
         let now = self.world.clock().nanos();
-        lock(&self.shared).power_failures.push(now);
+        self.shared.lock().power_failures.push(now);
     }
 
     /// Returns whether a power cut happened during an upload of `root`, or soon enough afterwards
     /// to lose unsynced data.
     #[must_use]
     pub fn may_be_unsynced(&self, root: &Cid) -> bool {
-        let shared = lock(&self.shared);
+        let shared = self.shared.lock();
         let mut uploads = shared.uploads.iter().filter(|(uploaded, _, _)| uploaded == root);
         uploads.any(|(_, began, ended)| {
             let soon = *began..=ended + SYNC_WINDOW_NANOS;
@@ -152,7 +152,7 @@ impl Oracle {
     /// Records the start of an object request.
     pub fn begin(&self, key: &str, operation: Operation) -> RequestNumber {
         let request = Request::begin(key.to_owned(), self.world.clock().nanos(), operation);
-        let mut shared = lock(&self.shared);
+        let mut shared = self.shared.lock();
         shared.history.push(request);
         RequestNumber(shared.history.len() - 1)
     }
@@ -162,7 +162,7 @@ impl Oracle {
     pub fn end(&self, RequestNumber(number): RequestNumber, response: Response) {
         let now = self.world.clock().nanos();
         self.world.record(format_args!("request {number} {response:?}"), &[]);
-        let mut shared = lock(&self.shared);
+        let mut shared = self.shared.lock();
         if let Some(request) = shared.history.get_mut(number)
             && response != Response::Nothing
         {
@@ -175,7 +175,7 @@ impl Oracle {
     /// Returns the newest version of a key that any client observed.
     #[must_use]
     pub fn newest(&self, key: &str) -> Option<ObservedVersion> {
-        let shared = lock(&self.shared);
+        let shared = self.shared.lock();
         let requests = shared.history.iter().filter(|request| request.key == key);
         let observed = requests.filter_map(|request| match request.told {
             Response::Written { now, .. } | Response::Found(Some(now)) => Some(now),
@@ -190,7 +190,7 @@ impl Oracle {
     /// Returns the content root of a version, if any client observed it.
     #[must_use]
     pub fn root_of(&self, key: &str, version: u64) -> Option<Cid> {
-        let shared = lock(&self.shared);
+        let shared = self.shared.lock();
         let mut requests = shared.history.iter().filter(|request| request.key == key);
         requests.find_map(|request| match request.told {
             Response::Written { now, .. } | Response::Found(Some(now)) => {
@@ -206,7 +206,7 @@ impl Oracle {
     /// Returns the keys that clients used, sorted.
     #[must_use]
     pub fn keys(&self) -> Vec<String> {
-        let shared = lock(&self.shared);
+        let shared = self.shared.lock();
         let mut keys: Vec<_> = shared.history.iter().map(|request| request.key.clone()).collect();
         keys.sort();
         keys.dedup();
@@ -217,7 +217,7 @@ impl Oracle {
     /// failed.
     pub fn check_key(&self, key: &str, listed: Option<&[u64]>) {
         let requests: Vec<Request> = {
-            let shared = lock(&self.shared);
+            let shared = self.shared.lock();
             shared.history.iter().filter(|request| request.key == key).cloned().collect()
         };
         let mut violations = linearizability::check(&requests);
@@ -235,19 +235,19 @@ impl Oracle {
     #[must_use]
     pub fn record_content(&self, bytes: &Bytes) -> Cid {
         let root = root_of(bytes);
-        lock(&self.shared).contents.insert(root, bytes.clone());
+        self.shared.lock().contents.insert(root, bytes.clone());
         root
     }
 
     /// Returns the bytes of a root, if a client uploaded them.
     #[must_use]
     pub fn content(&self, root: &Cid) -> Option<Bytes> {
-        lock(&self.shared).contents.get(root).cloned()
+        self.shared.lock().contents.get(root).cloned()
     }
 
     /// Records the entry that a peer applied at a log index, and checks it against other peers.
     pub fn applied(&self, index: u64, bytes: &[u8]) {
-        let violations = lock(&self.shared).log.applied(index, bytes);
+        let violations = self.shared.lock().log.applied(index, bytes);
         if let Some(detail) = violations {
             self.record_violation(Property::Agreed, detail);
         }
@@ -255,13 +255,13 @@ impl Oracle {
 
     /// Counts a failed upload or object change.
     pub fn refused(&self, kind: Option<Kind>) {
-        *lock(&self.shared).stats.refused.entry(kind).or_default() += 1;
+        *self.shared.lock().stats.refused.entry(kind).or_default() += 1;
     }
 
     /// Records the start of a deletion. The content need not be readable from now on.
     pub fn deleting(&self, cid: Cid) {
         self.world.record(format_args!("deleting {cid}"), &[]);
-        let mut shared = lock(&self.shared);
+        let mut shared = self.shared.lock();
         shared.objects.retain(|object| object.cid != cid);
         *shared.deleting.entry(cid).or_default() += 1;
     }
@@ -270,7 +270,7 @@ impl Oracle {
     /// again.
     pub fn deleted(&self, cid: Cid) {
         let now = self.world.clock().nanos();
-        let mut shared = lock(&self.shared);
+        let mut shared = self.shared.lock();
         shared.deleted.insert(cid, now);
         shared.stats.deleted += 1;
         if let Some(count) = shared.deleting.get_mut(&cid) {
@@ -283,42 +283,42 @@ impl Oracle {
 
     /// Counts a complete download.
     pub fn delivered(&self) {
-        lock(&self.shared).stats.delivered += 1;
+        self.shared.lock().stats.delivered += 1;
     }
 
     /// Counts a failed download.
     pub fn failed(&self, kind: Option<Kind>) {
-        *lock(&self.shared).stats.failed.entry(kind).or_default() += 1;
+        *self.shared.lock().stats.failed.entry(kind).or_default() += 1;
     }
 
     /// Counts an injected fault.
     pub fn fault(&self, name: &'static str) {
-        *lock(&self.shared).stats.faults.entry(name).or_default() += 1;
+        *self.shared.lock().stats.faults.entry(name).or_default() += 1;
     }
 
     /// Records a property violation.
     pub fn record_violation(&self, property: Property, detail: String) {
         self.world.record(format_args!("violation {} {detail}", property.name()), &[]);
         let at_millis = self.world.clock().nanos() / 1_000_000;
-        lock(&self.shared).violations.push(Violation { property, at_millis, detail });
+        self.shared.lock().violations.push(Violation { property, at_millis, detail });
     }
 
     /// Returns the acknowledged objects, in the order of their acknowledgements.
     #[must_use]
     pub fn objects(&self) -> Vec<Object> {
-        lock(&self.shared).objects.clone()
+        self.shared.lock().objects.clone()
     }
 
     /// Returns the violations so far.
     #[must_use]
     pub fn violations(&self) -> Vec<Violation> {
-        lock(&self.shared).violations.clone()
+        self.shared.lock().violations.clone()
     }
 
     /// Returns the counts.
     #[must_use]
     pub fn stats(&self) -> Stats {
-        lock(&self.shared).stats.clone()
+        self.shared.lock().stats.clone()
     }
 }
 

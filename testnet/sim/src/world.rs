@@ -8,16 +8,16 @@ use std::fmt;
 use std::future::Future;
 use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::FutureExt as _;
 use node_runtime::env::{Opaque, WebhookClient};
+use parking_lot::Mutex;
 use protocol_base::{Prng, WallTime};
 use tokio::sync::Notify;
 
 use super::clock::Clock;
-use super::lock::lock;
 use super::net::Network;
 use super::rng::{SharedRng, nanos};
 use super::trace::Trace;
@@ -85,20 +85,20 @@ impl World {
 
     /// Notes that a peer writes an entry to its Raft log.
     pub(crate) fn note_append(&self, index: u64) {
-        lock(&self.shared.appends).entry(index).or_insert(self.elapsed());
+        self.shared.appends.lock().entry(index).or_insert(self.elapsed());
     }
 
     /// Notes that a full disk refused a write to a Raft log. Later entries queue behind its retries.
     pub(crate) fn note_refused_append(&self) {
         let now = self.elapsed();
-        lock(&self.shared.append_delays).push((now, now));
+        self.shared.append_delays.lock().push((now, now));
     }
 
     /// Returns the earliest time at which a leader can have proposed the log entry with this index.
     pub(crate) fn proposed(&self, index: u64) -> Duration {
-        let appended = lock(&self.shared.appends).get(&index).copied().unwrap_or_default();
+        let appended = self.shared.appends.lock().get(&index).copied().unwrap_or_default();
         let mut earliest = appended.saturating_sub(APPEND_DELAY_MAX);
-        for (start, end) in lock(&self.shared.append_delays).iter().rev() {
+        for (start, end) in self.shared.append_delays.lock().iter().rev() {
             if *start <= appended && earliest <= *end {
                 earliest = start.saturating_sub(APPEND_DELAY_MAX);
             }
@@ -111,7 +111,7 @@ impl World {
     pub(crate) fn skip(&self, duration: Duration) {
         let now = self.elapsed();
         self.record(format_args!("skip {duration:?}"), &[]);
-        lock(&self.shared.append_delays).push((now, now + duration));
+        self.shared.append_delays.lock().push((now, now + duration));
         self.shared.skipped_nanos.fetch_add(nanos(duration), Ordering::Relaxed);
         self.shared.on_skip.notify_waiters();
     }
@@ -151,13 +151,13 @@ impl World {
 
     /// Adds an event to the trace, at the current time, with the bytes it carried.
     pub fn record(&self, event: fmt::Arguments<'_>, payload: &[&[u8]]) {
-        lock(&self.shared.trace).record(self.clock().nanos(), event, payload);
+        self.shared.trace.lock().record(self.clock().nanos(), event, payload);
     }
 
     /// Records a failure outside the property checks, such as a panic in the daemon.
     pub fn fail(&self, failure: String) {
         self.record(format_args!("failure {failure}"), &[]);
-        lock(&self.shared.failures).push(failure);
+        self.shared.failures.lock().push(failure);
     }
 
     /// Runs a task that belongs to no machine, until it ends or the run does.
@@ -173,25 +173,25 @@ impl World {
     /// Returns the failures noted so far.
     #[must_use]
     pub fn failures(&self) -> Vec<String> {
-        lock(&self.shared.failures).clone()
+        self.shared.failures.lock().clone()
     }
 
     /// Returns the digest of the trace so far.
     #[must_use]
     pub fn digest(&self) -> String {
-        lock(&self.shared.trace).digest()
+        self.shared.trace.lock().digest()
     }
 
     /// Returns how many events the trace has.
     #[must_use]
     pub fn events(&self) -> u64 {
-        lock(&self.shared.trace).events()
+        self.shared.trace.lock().events()
     }
 
     /// Returns the lines of the trace; none unless the run is verbose.
     #[must_use]
     pub fn lines(&self) -> Vec<String> {
-        lock(&self.shared.trace).lines().to_vec()
+        self.shared.trace.lock().lines().to_vec()
     }
 }
 

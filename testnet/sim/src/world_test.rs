@@ -1,16 +1,16 @@
 //! Tests of the simulator itself: determinism, crashes, panics and clocks.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use node_runtime::env::{
     Batch, Disk as _, DiskFile as _, Durability, Env as _, Map, Membership, Net as _,
 };
+use parking_lot::Mutex;
 use protocol_base::ClusterId;
 use protocol_base::wire::{Class, Frame};
 
-use super::lock::lock;
 use super::{CrashKind, LinkProfile, Machine, SimEnv, World, run};
 
 /// Floods three machines with frames and writes under faults, and returns the digest.
@@ -102,13 +102,13 @@ fn crash_drops_every_task_of_the_process() {
         env.spawn("ticker", async move {
             loop {
                 inner.sleep_until(inner.now().after(Duration::from_millis(10))).await;
-                *lock(&count) += 1;
+                *count.lock() += 1;
             }
         });
         world.clock().sleep(Duration::from_millis(105)).await;
         machine.crash(CrashKind::Power);
         world.clock().sleep(Duration::from_secs(1)).await;
-        assert_eq!(*lock(&steps), 10);
+        assert_eq!(*steps.lock(), 10);
         assert_eq!(Arc::strong_count(&steps), 1, "the task was not dropped");
         assert!(!env.is_running() && !machine.is_running());
     })

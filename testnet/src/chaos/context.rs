@@ -1,10 +1,10 @@
 //! The context passed to each scenario, and the test cluster that cleans up after itself.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use anyhow::Context;
-use node_fakes::lock::lock;
+use parking_lot::Mutex;
 use tempfile::TempDir;
 
 use super::client::{CommandOutput, shoal};
@@ -47,12 +47,12 @@ impl Ctx {
 
     /// Records that all or part of the scenario cannot run here, so it does not count as passed.
     pub(super) fn skip(&self, reason: &str) {
-        lock(&self.record).skips.push(reason.to_owned());
+        self.record.lock().skips.push(reason.to_owned());
     }
 
     /// Adds a line to the scenario's output.
     pub(super) fn note(&self, note: impl Into<String>) {
-        lock(&self.record).notes.push(note.into());
+        self.record.lock().notes.push(note.into());
     }
 
     /// Creates a temporary directory.
@@ -93,7 +93,7 @@ impl Ctx {
     }
 
     pub(super) fn record(&self) -> Record {
-        lock(&self.record).clone()
+        self.record.lock().clone()
     }
 }
 
@@ -186,7 +186,7 @@ impl Drop for TestCluster {
             })
             .collect();
         let ended = self.net.take().map_or(Ok(()), Testnet::down);
-        let mut record = lock(&self.record);
+        let mut record = self.record.lock();
         record.log_tails.extend(tails);
         record.leftovers.extend(ended.err().map(|error| format!("{error:#}")));
     }

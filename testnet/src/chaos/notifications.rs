@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::ops::Range;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use anyhow::{Context, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use node_fakes::lock::lock;
+use parking_lot::Mutex;
 use protocol_api::{SavedWebhook, WebhookList, WebhookStatus};
 use protocol_metadata::metadata::notification::WebhookSecret;
 use reqwest::Method;
@@ -67,7 +67,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let _server = receiver.start()?;
     receiver.wait_for(OUTAGE.start + 100).await?;
     cluster.net().kill(&killed)?;
-    let received = lock(&receiver.inbox).keys.len();
+    let received = receiver.inbox.lock().keys.len();
     ctx.note(format!("the leader was killed after {received} of {} events", OUTAGE.end));
     let survivors: Vec<String> = urls.iter().filter(|url| **url != killed_url).cloned().collect();
     write(ctx, &survivors, OUTAGE.end..EVENTS).await.context("after the leader was killed")?;
@@ -80,7 +80,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         Ok(())
     })
     .await?;
-    let inbox = lock(&receiver.inbox);
+    let inbox = receiver.inbox.lock();
     ensure!(inbox.keys == (0..EVENTS).map(key).collect::<BTreeSet<_>>(), "wrong keys arrived");
     ensure!(inbox.wrongly_signed == 0, "{} requests had a wrong signature", inbox.wrongly_signed);
     ctx.note(format!("{EVENTS} events arrived, with {} duplicates", inbox.events - EVENTS));
@@ -163,7 +163,7 @@ impl Receiver {
     fn record(&self, head: &str, body: &str) -> anyhow::Result<()> {
         let (id, timestamp) = (header(head, "webhook-id"), header(head, "webhook-timestamp"));
         let is_signed = header(head, "webhook-signature") == self.secret.sign(id, timestamp, body);
-        let (message, mut inbox) = (serde_json::from_str::<Value>(body)?, lock(&self.inbox));
+        let (message, mut inbox) = (serde_json::from_str::<Value>(body)?, self.inbox.lock());
         inbox.wrongly_signed += usize::from(!is_signed);
         for record in message["Records"].as_array().context("no records")? {
             inbox.keys.insert(record["s3"]["object"]["key"].as_str().context("no key")?.to_owned());
@@ -174,7 +174,7 @@ impl Receiver {
 
     async fn wait_for(&self, count: usize) -> anyhow::Result<()> {
         eventually_within(2 * TIMEOUT, async || {
-            let received = lock(&self.inbox).keys.len();
+            let received = self.inbox.lock().keys.len();
             ensure!(received >= count, "{received} of {count} events arrived");
             Ok(())
         })

@@ -2,13 +2,13 @@
 //!
 //! It only counts failures. Each scenario decides which of them are acceptable.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
-use node_fakes::lock::lock;
+use parking_lot::Mutex;
 use protocol_base::Prng;
 use reqwest::Method;
 use tokio::sync::RwLock;
@@ -118,7 +118,7 @@ impl Workload {
         let request = object(&self.http, Method::PUT, url, &name).body(content.slice(0, size));
         match call(request).await.done() {
             Ok(_) => {
-                lock(&self.kept).push(StoredObject { name, content });
+                self.kept.lock().push(StoredObject { name, content });
                 Ok(())
             }
             Err(error) => {
@@ -130,7 +130,7 @@ impl Workload {
 
     async fn read(&self, url: &str, prng: &mut Prng) {
         let kept = {
-            let kept = lock(&self.kept);
+            let kept = self.kept.lock();
             prng.index(kept.len()).and_then(|at| kept.get(at).cloned())
         };
         let Some(kept) = kept else { return };
@@ -139,24 +139,24 @@ impl Workload {
         let describe = |what: &str| format!("{} through {url}: {what}", kept.name);
         match call(request).await {
             Outcome::Answered(response) if response.status != 200 => {
-                lock(&self.wrong).push(describe(&response.problem()));
+                self.wrong.lock().push(describe(&response.problem()));
             }
             Outcome::Answered(response)
                 if response.body != kept.content.slice(0, kept.content.size) =>
             {
-                lock(&self.wrong).push(describe("wrong bytes"));
+                self.wrong.lock().push(describe("wrong bytes"));
             }
             Outcome::Answered(_) => {}
-            Outcome::NotSent => lock(&self.unanswered).push(describe("connection refused")),
-            Outcome::Unknown(why) => lock(&self.unanswered).push(describe(&why)),
+            Outcome::NotSent => self.unanswered.lock().push(describe("connection refused")),
+            Outcome::Unknown(why) => self.unanswered.lock().push(describe(&why)),
         }
     }
 
     /// Waits until `count` further writes have been acknowledged.
     pub(super) async fn wait_for_writes(&self, count: usize) -> anyhow::Result<()> {
-        let wanted = lock(&self.kept).len() + count;
+        let wanted = self.kept.lock().len() + count;
         let is_reached = async || {
-            let acknowledged = lock(&self.kept).len();
+            let acknowledged = self.kept.lock().len();
             ensure!(acknowledged >= wanted, "writes have stopped: {}", self.summary());
             Ok(())
         };
@@ -175,7 +175,7 @@ impl Workload {
 
     /// Fails if any read contradicted an acknowledged write.
     pub(super) fn ensure_none_wrong(&self) -> anyhow::Result<()> {
-        let wrong = lock(&self.wrong);
+        let wrong = self.wrong.lock();
         ensure!(wrong.is_empty(), "{} wrong reads; the first: {}", wrong.len(), wrong.join("; "));
         Ok(())
     }
@@ -188,14 +188,14 @@ impl Workload {
 
     /// Fails if any read got no response.
     pub(super) fn ensure_all_answered(&self) -> anyhow::Result<()> {
-        let list = lock(&self.unanswered);
+        let list = self.unanswered.lock();
         ensure!(list.is_empty(), "{} reads failed: {}", list.len(), list.join("; "));
         Ok(())
     }
 
     /// Verifies every acknowledged object through each of these peers.
     pub(super) async fn check_all(&self, urls: &[String]) -> anyhow::Result<()> {
-        let kept = lock(&self.kept).clone();
+        let kept = self.kept.lock().clone();
         ensure!(!kept.is_empty(), "nothing was acknowledged");
         let pairs = urls.iter().flat_map(|url| kept.iter().map(move |kept| (url, kept)));
         let checks = stream::iter(pairs).map(|(url, kept)| async move {
@@ -210,10 +210,10 @@ impl Workload {
     }
 
     pub(super) fn summary(&self) -> String {
-        let count = |list: &Mutex<Vec<String>>| lock(list).len();
+        let count = |list: &Mutex<Vec<String>>| list.lock().len();
         format!(
             "{} writes acknowledged, {} not; {} reads, {} without a response, {} wrong",
-            lock(&self.kept).len(),
+            self.kept.lock().len(),
             self.refused_writes.load(Ordering::Relaxed),
             self.reads.load(Ordering::Relaxed),
             count(&self.unanswered),

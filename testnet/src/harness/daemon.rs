@@ -6,10 +6,10 @@ use std::io::{Read, Seek, SeekFrom};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
+use parking_lot::Mutex;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::state::NodeState;
@@ -32,13 +32,13 @@ static DAEMON: Mutex<Option<PathBuf>> = Mutex::new(None);
 #[cfg(feature = "benchmarks")]
 pub(crate) fn use_daemon(path: &Path) -> anyhow::Result<()> {
     let path = path.canonicalize().with_context(|| format!("cannot find {}", path.display()))?;
-    *DAEMON.lock().unwrap_or_else(PoisonError::into_inner) = Some(path);
+    *DAEMON.lock() = Some(path);
     Ok(())
 }
 
 /// Locates a workspace binary next to the current executable, where Cargo builds it.
 pub fn program(name: &str) -> anyhow::Result<PathBuf> {
-    let chosen = DAEMON.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let chosen = DAEMON.lock().clone();
     if let Some(path) = chosen.filter(|_| name == "shoald") {
         return Ok(path);
     }

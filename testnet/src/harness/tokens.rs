@@ -1,7 +1,7 @@
 //! A process-wide registry of admin tokens, so that a test needs only a peer's URL to call it.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use super::state::ClusterState;
 
@@ -10,7 +10,7 @@ use super::state::ClusterState;
 static TOKENS: Mutex<BTreeMap<String, String>> = Mutex::new(BTreeMap::new());
 
 fn tokens() -> MutexGuard<'static, BTreeMap<String, String>> {
-    TOKENS.lock().unwrap_or_else(PoisonError::into_inner)
+    TOKENS.lock()
 }
 
 /// Registers a cluster's token, if it has one, for all of its nodes.

@@ -8,9 +8,9 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs as _};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::{Mutex, MutexGuard};
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
@@ -25,7 +25,7 @@ type Answers = BTreeMap<String, (Instant, Vec<SocketAddr>)>;
 /// Returns the last answer for each name. The number of endpoints bounds them.
 fn answers() -> MutexGuard<'static, Answers> {
     static ANSWERS: Mutex<Answers> = Mutex::new(BTreeMap::new());
-    ANSWERS.lock().unwrap_or_else(PoisonError::into_inner)
+    ANSWERS.lock()
 }
 
 /// Makes sure that a name has an answer.

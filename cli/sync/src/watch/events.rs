@@ -2,8 +2,8 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
 use cli_base::output;
@@ -16,6 +16,7 @@ use notify::event::{AccessKind, ModifyKind, RenameMode};
 use notify::{
     Config, ErrorKind, Event, EventKind, EventKindMask, RecommendedWatcher, RecursiveMode, Watcher,
 };
+use parking_lot::Mutex;
 use protocol_base::Fault;
 
 use super::queue::Queue;
@@ -61,7 +62,7 @@ impl Watches {
     }
 
     fn renew(&self, handler: &Arc<Handler>) {
-        let mut current = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.0.lock();
         if let Some((mut watcher, root)) = current.take() {
             // Dropping releases the watches only later, so they would count twice.
             drop(watcher.unwatch(&root));

@@ -1,12 +1,12 @@
 //! Shares the schedule, the backlog and the open files between the observers of changes and the passes.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use cli_base::output;
 use cli_plan::backlog::{Backlog, Tick};
 use cli_plan::one_way::SyncState;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 use super::schedule::{POLL_INTERVAL, Schedule};
@@ -35,7 +35,7 @@ impl Queue {
 
     /// Calls `act` with the schedule and the current time.
     pub(super) fn with<T>(&self, act: impl FnOnce(&mut Schedule, Instant) -> T) -> T {
-        act(&mut self.schedule.lock().unwrap_or_else(PoisonError::into_inner), Instant::now())
+        act(&mut self.schedule.lock(), Instant::now())
     }
 
     pub(super) fn change(&self, path: &str) {
@@ -58,11 +58,11 @@ impl Queue {
     }
 
     pub(crate) fn backlog(&self) -> MutexGuard<'_, Backlog> {
-        self.backlog.lock().unwrap_or_else(PoisonError::into_inner)
+        self.backlog.lock()
     }
 
     pub(super) fn writers(&self) -> MutexGuard<'_, Writers> {
-        self.writers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.writers.lock()
     }
 
     /// Calls [`Backlog::settle`], and schedules the deletions that it releases.

@@ -5,8 +5,9 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use protocol_metadata::metadata::UserName;
 use tokio::sync::Notify;
 
@@ -78,7 +79,7 @@ impl Allowance {
     }
 
     fn usage(&self) -> MutexGuard<'_, AllowanceUsage> {
-        self.usage.lock().unwrap_or_else(PoisonError::into_inner)
+        self.usage.lock()
     }
 }
 

@@ -4,7 +4,7 @@
 use std::future::ready;
 use std::net::IpAddr;
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::{Body, HttpBody};
@@ -14,6 +14,7 @@ use futures::{StreamExt, stream};
 use lru::LruCache;
 use node_drivers::env::real::RealEnv;
 use node_runtime::env::Env;
+use parking_lot::Mutex;
 use protocol_base::limits::UNREAD_MAX;
 use protocol_base::{Fault, Instant, Kind, TokenBucket};
 use tokio::sync::{mpsc, oneshot};
@@ -54,7 +55,7 @@ impl RateLimiter {
     /// Reserves `units` and returns how long to wait. Reserves nothing if that exceeds `wait_max`.
     fn reserve(&self, units: u64, wait_max: Duration, now: Instant) -> Option<Duration> {
         let cost = Duration::from_nanos(units.saturating_mul(1_000_000_000) / self.per_second);
-        let mut bucket = self.bucket.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut bucket = self.bucket.lock();
         let wait = bucket.wait(now, cost);
         (wait <= wait_max).then(|| {
             bucket.charge(now, cost);
@@ -110,7 +111,7 @@ impl GuestLimits {
     /// requests that it rejects cost other guests nothing.
     fn count_request(&self, guest: &Guest, now: Instant) -> bool {
         let allows = |limiter: &RateLimiter| limiter.reserve(1, Duration::ZERO, now).is_some();
-        let mut shares = self.request_shares.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut shares = self.request_shares.lock();
         let is_within_shares = guest.0.iter().all(|holder| {
             let unused = || RateLimiter::new(holder.share_of(REQUESTS_PER_SECOND));
             allows(shares.get_or_insert(holder.clone(), unused))

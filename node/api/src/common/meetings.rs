@@ -1,9 +1,9 @@
 //! The background tasks with which this peer meets another cluster through closed routers.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 
 use node_runtime::env::Env;
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::Api;
@@ -21,7 +21,7 @@ impl Meetings {
         meeting: impl Future<Output = ()> + Send + 'static,
     ) {
         let (keep, replaced) = oneshot::channel();
-        let mut running = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut running = self.0.lock();
         running.retain(|_, keep| !keep.is_closed());
         running.insert(hash, keep);
         api.node.env().spawn("friends.meet", async move {

@@ -27,12 +27,13 @@ mod text_preview;
 mod throttle;
 pub(crate) mod transfers;
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use node_drivers::env::real::RealEnv;
 use node_peer::node::Node;
 use node_runtime::env::Env;
+use parking_lot::{Mutex, MutexGuard};
 use prometheus_client::registry::Registry;
 use protocol_base::Instant;
 use tokio::sync::Semaphore;
@@ -110,6 +111,6 @@ impl Services {
     }
 
     pub(crate) fn sessions(&self) -> MutexGuard<'_, SessionStore> {
-        self.sessions.lock().unwrap_or_else(PoisonError::into_inner)
+        self.sessions.lock()
     }
 }

@@ -3,13 +3,14 @@
 
 use std::net::IpAddr;
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use argon2::{Algorithm, Argon2, Params, Version};
 use lru::LruCache;
 use node_drivers::env::real::RealEnv;
 use node_runtime::env::Env;
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::invite::secret_hash;
 use protocol_base::limits::{PASSWORD_BYTES_MAX, PASSWORD_CHARS_MIN};
 use protocol_base::{Fault, Instant, Kind};
@@ -149,7 +150,7 @@ impl Passwords {
     }
 
     fn lock(&self) -> MutexGuard<'_, VerifierState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

@@ -5,7 +5,7 @@
 //! Neither grants access: every request checks that root against the current metadata.
 
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use lru::LruCache;
@@ -13,6 +13,7 @@ use node_drivers::env::real::RealEnv;
 use node_peer::node::Node;
 use node_peer::objects::{Root, block_of};
 use node_services::meta::Freshness;
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::dag::pb::versioned_links;
 use protocol_base::limits::GATEWAY_LINKS_MAX;
 use protocol_base::{Cid, Fault, Kind};
@@ -98,7 +99,7 @@ impl Authorizer {
     }
 
     fn recent(&self) -> MutexGuard<'_, RecentLinks> {
-        self.recent.lock().unwrap_or_else(PoisonError::into_inner)
+        self.recent.lock()
     }
 }
 

@@ -4,7 +4,7 @@
 //! of permission.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::{Path, Query, State};
@@ -12,6 +12,7 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use node_runtime::env::Env;
+use parking_lot::{Mutex, MutexGuard};
 use protocol_api as api;
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::feed::{Cursor, Page, Position, Reset, Ring, Scope};
@@ -176,7 +177,7 @@ struct FeedWaiters(Mutex<BTreeMap<UserName, usize>>);
 
 impl FeedWaiters {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<UserName, usize>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     fn enter(&self, user: &UserName) -> Result<WaiterSlot<'_>, Fault> {

@@ -1,11 +1,11 @@
 //! Runs the health checks on a snapshot, and remembers since when each finding has held.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use futures::future::BoxFuture;
 use node_drivers::env::real::RealEnv;
 use node_peer::node::Node;
+use parking_lot::{Mutex, MutexGuard};
 use protocol_api::alerts::Tracker;
 use protocol_api::doctor::{self, Facts};
 use protocol_api::{LastSpace, Status};
@@ -37,7 +37,7 @@ impl Assessor {
     }
 
     pub(super) fn tracker(&self) -> MutexGuard<'_, Tracker> {
-        self.tracker.lock().unwrap_or_else(PoisonError::into_inner)
+        self.tracker.lock()
     }
 
     pub(super) async fn assess(&self, purpose: Purpose) -> Result<Status, Fault> {
@@ -69,7 +69,7 @@ impl Assessor {
     /// Sets the time of each finding. The ledger of alerts knows it from before a restart.
     fn date(&self, status: &mut Status, purpose: Purpose) {
         let tracker = self.tracker();
-        let mut first_seen = self.first_seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut first_seen = self.first_seen.lock();
         let earlier = first_seen.clone();
         // Only a client's snapshot has the count of copies.
         first_seen.retain(|(check, ..), _| purpose == Purpose::Alerts && check == "copies");

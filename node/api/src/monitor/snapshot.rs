@@ -1,7 +1,6 @@
 //! Builds a status snapshot by querying every online member. Needs no quorum.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -11,10 +10,11 @@ use node_runtime::env::Env;
 use node_services::calls::{GetRepairStatus, GetStats};
 use node_services::meta::Freshness;
 use node_services::peers::View;
+use parking_lot::Mutex;
 use protocol_api::doctor::FullDisks;
 use protocol_api::{
     Attendance, Capacity, ClassFacts, Health, LastSpace, Peer, PeerDetails, PeerStatus,
-    RepairStatus, SafetyFacts, Status,
+    SafetyFacts, Status,
 };
 use protocol_base::wire::Class;
 use protocol_base::{Fault, PeerId};
@@ -67,7 +67,7 @@ pub(super) async fn take(
             node.env().within(PEER_TIMEOUT, node.conversion_shortage()).await.flatten();
     }
     let attendance = node.meta().read(Freshness::Local, Attendance::read).await?;
-    let spaces = last_space.lock().unwrap_or_else(PoisonError::into_inner).complete(&peers);
+    let spaces = last_space.lock().complete(&peers);
     let mut capacity = Capacity::assess(&attendance, &spaces, copies)
         .map(|capacity| capacity.with_codings(&attendance, &spaces, facts.codings()));
     if let Some(capacity) = &mut capacity {

@@ -5,9 +5,10 @@
 
 use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use lru::LruCache;
+use parking_lot::Mutex;
 use protocol_base::Fault;
 use protocol_metadata::metadata::https::Authority;
 use rustls::ServerConfig;
@@ -70,7 +71,7 @@ impl Issuer {
         if !self.identity.needs_own_certificate(name) {
             return Ok(Arc::clone(&self.main));
         }
-        let mut cache = self.by_name.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cache = self.by_name.lock();
         let issue = || self.identity.issue(vec![name.to_owned()], self.validity);
         cache.try_get_or_insert(name.to_owned(), issue).cloned()
     }

@@ -9,9 +9,9 @@ use std::io;
 use std::ops::Range;
 use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::FileExt as _;
-use std::sync::{Mutex, PoisonError};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use rustix::buffer::spare_capacity;
 use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
@@ -32,7 +32,7 @@ const STAGING_BYTES: usize = 4 << 20;
 /// at a time, so the volumes' threads share one buffer unless a write hangs.
 fn with_staging<T>(write: impl FnOnce(&mut [u8]) -> T) -> T {
     static SPARE: Mutex<Option<Vec<u8>>> = Mutex::new(None);
-    let spare = || SPARE.lock().unwrap_or_else(PoisonError::into_inner);
+    let spare = || SPARE.lock();
     let taken = spare().take();
     let mut buffer = taken.unwrap_or_else(|| vec![0; STAGING_BYTES + ALIGNMENT]);
     let result = write(&mut buffer);

@@ -2,13 +2,14 @@
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 
 use bytes::Bytes;
 use node_runtime::env::{
     Batch, Database, Disk, DiskError, Durability, Map, MapReader, Opaque, Space, Volume,
 };
+use parking_lot::{Mutex, RwLock};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
 use protocol_base::limits::{
@@ -289,25 +290,25 @@ impl DiskThreads {
     /// Clones the handles that one call needs, unless the disk has failed or is closed.
     fn pick<T>(&self, clone: impl FnOnce(&Senders) -> T) -> Result<T, DiskError> {
         self.inner.health.check()?;
-        let running = self.inner.running.read().unwrap_or_else(PoisonError::into_inner);
+        let running = self.inner.running.read();
         running.as_ref().map(|running| clone(&running.senders)).ok_or(DiskError::Closed)
     }
 }
 
 impl Inner {
     fn attached(&self, volume: usize) -> Arc<VolumeDir> {
-        Arc::clone(&self.volumes[volume].read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.volumes[volume].read())
     }
 
     /// Returns the bytes used by the write buffers and by the block cache, or `None` once closed.
     pub(super) fn index_memory(&self) -> Option<(u64, u64)> {
-        let running = self.running.read().unwrap_or_else(PoisonError::into_inner);
+        let running = self.running.read();
         let Running { senders: Senders { blocks, metadata, .. }, cache, .. } = running.as_ref()?;
         index::memory(&[&blocks.index, &metadata.index], cache)
     }
 
     fn take_running(&self) -> Option<Running> {
-        self.running.write().unwrap_or_else(PoisonError::into_inner).take()
+        self.running.write().take()
     }
 }
 
@@ -456,7 +457,7 @@ impl Disk for RealDisk {
         let tested = self.opened.volume_dir().reattach(&writes).await?;
         let read_only = tested.volume.read_only.clone();
         let slot = &self.opened.inner.volumes[index];
-        *slot.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(tested);
+        *slot.write() = Arc::new(tested);
         Ok(read_only)
     }
 

@@ -2,10 +2,11 @@
 
 use std::cell::Cell;
 use std::path::Path;
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::OnceLock;
 
 use bytes::Bytes;
 use node_runtime::env::{Batch, Change, Database, DiskError, Map, MapReader, ValueCipher};
+use parking_lot::Mutex;
 use rocksdb::perf::get_memory_usage_stats;
 use rocksdb::{
     Cache, ColumnFamily, DB, Direction, ErrorKind, FlushOptions, IteratorMode, ReadOptions,
@@ -276,7 +277,7 @@ impl Index {
     pub(super) fn sync(&self) -> Result<(), DiskError> {
         // Any failure is fatal, even on a full disk: a later successful sync would not reveal what
         // was lost.
-        let mut mark = self.sync_mark.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut mark = self.sync_mark.lock();
         let synced = mark
             .advance(|| self.db.flush_wal(true))
             .inspect_err(|error| self.note_corruption(error));

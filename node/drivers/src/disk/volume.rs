@@ -7,10 +7,11 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use node_runtime::env::{DiskError, Space, Volume};
+use parking_lot::Mutex;
 use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
 
 use super::direct::DirectFile;
@@ -177,7 +178,7 @@ impl VolumeDir {
     /// a read would wake an idle device.
     fn check_mounted(&self) -> Result<(), DiskError> {
         let Some((_, id)) = &self.marker else { return Ok(()) };
-        let verified = || self.verified.lock().unwrap_or_else(PoisonError::into_inner);
+        let verified = || self.verified.lock();
         let mut stamp = None;
         self.check_marker(|file| {
             let it = file.metadata()?;

@@ -5,10 +5,11 @@
 //! wait for an unrelated sync. A failed sync is never retried.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use node_runtime::env::{Batch, Database, DiskError, Durability, Space};
+use parking_lot::Mutex;
 use protocol_base::limits::{
     DISK_GROUP_BYTES_MAX, DISK_LANE_CALLS_MAX, DISK_RESERVE_BYTES_MAX, DISK_RESERVE_BYTES_MIN,
 };
@@ -88,7 +89,7 @@ impl Writer {
     /// Writes groups until one contains batches that need a sync, and returns their callers.
     /// Returns `None` when the queue is empty.
     fn write_until_sync(&self) -> Option<Vec<Reply>> {
-        let mut queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut queue = self.queue.lock();
         loop {
             let first = queue.try_recv().ok()?;
             let mut bytes = put_bytes(&first.batch);
@@ -131,7 +132,7 @@ impl Writer {
 
     /// Syncs all earlier writes and replies to `written`.
     fn sync(&self, written: Vec<Reply>) {
-        let _syncing = self.syncing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _syncing = self.syncing.lock();
         // If the other thread's sync failed, a successful one here would prove nothing.
         let synced = self.health.check().and_then(|()| self.index.sync());
         reply_to_all(written, &synced, &self.health);

@@ -5,11 +5,12 @@
 #![expect(clippy::disallowed_methods, reason = "the hashing threads wait in real time")]
 
 use std::num::NonZero;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, thread};
 
 use bytes::Bytes;
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::counter::ConstCounter;
@@ -108,8 +109,7 @@ impl Shared {
                 }
                 LaneStep::Wait(until) => until.map_or(Duration::MAX, |until| until.since(now)),
             };
-            let woken = self.has_changed.wait_timeout(guard, timeout);
-            (guard, _) = woken.unwrap_or_else(PoisonError::into_inner);
+            self.has_changed.wait_for(&mut guard, timeout);
         }
     }
 
@@ -118,7 +118,7 @@ impl Shared {
     }
 
     fn lock(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queue.lock()
     }
 }
 

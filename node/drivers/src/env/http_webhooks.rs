@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::error::Error;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use node_runtime::env::WebhookClient;
+use parking_lot::{Mutex, MutexGuard};
 use protocol_metadata::metadata::notification::{SignedRequest, WEBHOOKS_MAX, Webhook};
 use reqwest::{Client, Response, Url};
 use rustls::pki_types::CertificateDer;
@@ -41,7 +42,7 @@ pub(super) struct HttpWebhooks {
 
 impl HttpWebhooks {
     fn clients(&self) -> MutexGuard<'_, BTreeMap<Trust, Client>> {
-        self.clients.lock().unwrap_or_else(PoisonError::into_inner)
+        self.clients.lock()
     }
 
     #[expect(clippy::disallowed_methods, reason = "a driver; loading the roots reads files")]
@@ -82,7 +83,7 @@ impl HttpWebhooks {
     /// connection instead could interrupt a receiver that responds before it does its work.
     #[expect(clippy::disallowed_methods, reason = "a driver, which is not simulated")]
     fn drain(&self, mut response: Response) {
-        let mut draining = self.draining.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut draining = self.draining.lock();
         while draining.try_join_next().is_some() {}
         if draining.len() >= DRAINING_MAX {
             return;

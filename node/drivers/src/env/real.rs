@@ -3,13 +3,14 @@
 
 use std::future::Future;
 use std::panic::AssertUnwindSafe;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use node_runtime::env::{Env, Extractor, INLINE_HASH_BYTES_MAX, Opaque, WebhookClient};
+use parking_lot::Mutex;
 use protocol_base::sha256::{self, Digest};
 use protocol_base::{Instant, OwnerId, Prng, WallTime};
 use tokio::runtime::Handle;
@@ -141,7 +142,7 @@ impl Env for RealEnv {
     }
 
     fn prng(&self) -> Prng {
-        self.shared.seeds.lock().unwrap_or_else(PoisonError::into_inner).fork()
+        self.shared.seeds.lock().fork()
     }
 
     fn fill_secret(&self, bytes: &mut [u8]) {

@@ -1,8 +1,8 @@
 //! Records when the streams of a connection last moved bytes, and wakes the tasks that wait for that.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 /// A read or write of this size counts as a transfer. Pings and identify messages are smaller.
@@ -31,7 +31,7 @@ pub(super) struct Activity {
 
 impl Activity {
     fn lock(&self) -> MutexGuard<'_, LastTraffic> {
-        self.last.lock().unwrap_or_else(PoisonError::into_inner)
+        self.last.lock()
     }
 
     pub(super) fn last(&self) -> LastTraffic {

@@ -6,9 +6,10 @@
 #![expect(clippy::disallowed_methods, reason = "drivers use the real clock")]
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::PeerId;
 
 /// Smaller frames fit in a socket's buffer, so their time says nothing about the link.
@@ -69,7 +70,7 @@ impl DirectionTimes {
     }
 
     fn samples(&self) -> MutexGuard<'_, BTreeMap<PeerId, Sample>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

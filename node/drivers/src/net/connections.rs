@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use libp2p::core::ConnectedPoint;
@@ -10,6 +10,7 @@ use libp2p::multiaddr::Protocol;
 use libp2p::swarm::ConnectionId;
 use libp2p::{Multiaddr, PeerId};
 use node_runtime::env::Route;
+use parking_lot::{Mutex, MutexGuard};
 use protocol_api::Link;
 use protocol_base::address::is_public_ip;
 
@@ -33,10 +34,6 @@ const BLOCK_PARTNER_TIME: Duration = Duration::from_secs(120);
 /// How long a failure to punch a hole is reported, and for how many peers.
 const UNPUNCHED_TIME: Duration = Duration::from_secs(300);
 const UNPUNCHED_MAX: usize = 256;
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 type Table = BTreeMap<ConnectionId, Connection>;
 
@@ -92,13 +89,13 @@ pub(super) struct Connections {
 
 impl Connections {
     fn lock(&self) -> MutexGuard<'_, Table> {
-        lock(&self.open)
+        self.open.lock()
     }
 
     /// Returns the record in which the transport notes a new connection's activity.
     pub(super) fn track(&self, peer: PeerId, remote: Multiaddr) -> Arc<Activity> {
         let activity = Arc::new(Activity::default());
-        let mut unnumbered = lock(&self.unnumbered);
+        let mut unnumbered = self.unnumbered.lock();
         unnumbered.retain(|(.., activity)| activity.strong_count() > 0);
         unnumbered.push((peer, remote, Arc::downgrade(&activity)));
         activity
@@ -111,7 +108,9 @@ impl Connections {
         endpoint: ConnectedPoint,
         now: Instant,
     ) {
-        let activity = lock(&self.unnumbered)
+        let activity = self
+            .unnumbered
+            .lock()
             .extract_if(.., |(other, at, _)| *other == peer && at == endpoint.get_remote_address())
             .find_map(|(.., activity)| activity.upgrade())
             .unwrap_or_default();
@@ -129,7 +128,7 @@ impl Connections {
         let mut table = self.lock();
         connection.is_limited = connection.relay(&table).is_some_and(|it| self.is_limiting(&it));
         if !connection.is_limited {
-            lock(&self.unpunched).remove(&peer);
+            self.unpunched.lock().remove(&peer);
         }
         table.values().filter(|c| c.peer == peer).for_each(|c| c.activity.in_use.notify_waiters());
         table.insert(id, connection);
@@ -142,17 +141,17 @@ impl Connections {
             sibling.sibling_closed = Some(now);
         }
         if table.values().all(|c| c.peer != closed.peer) {
-            lock(&self.limited_relays).remove(&closed.peer);
+            self.limited_relays.lock().remove(&closed.peer);
         }
     }
 
     /// Marks the circuits that open through `relay` from now on as limited.
     pub(super) fn set_limiting(&self, relay: PeerId) {
-        lock(&self.limited_relays).insert(relay);
+        self.limited_relays.lock().insert(relay);
     }
 
     pub(super) fn is_limiting(&self, relay: &PeerId) -> bool {
-        lock(&self.limited_relays).contains(relay)
+        self.limited_relays.lock().contains(relay)
     }
 
     /// Returns whether a limited circuit to `peer` opened less than `time` ago.
@@ -165,7 +164,7 @@ impl Connections {
         let table = self.lock();
         let mut of_peer = table.values().filter(|c| c.peer == peer).peekable();
         let is_unpunched = of_peer.peek().is_some() && of_peer.all(|c| c.is_limited);
-        let mut unpunched = lock(&self.unpunched);
+        let mut unpunched = self.unpunched.lock();
         unpunched.retain(|_, at| now < *at + UNPUNCHED_TIME);
         if is_unpunched && unpunched.len() < UNPUNCHED_MAX {
             unpunched.insert(peer, now);
@@ -175,7 +174,7 @@ impl Connections {
 
     /// Returns the peers to which no hole could be punched recently.
     pub(super) fn unpunched(&self, now: Instant) -> Vec<protocol_base::PeerId> {
-        let unpunched = lock(&self.unpunched);
+        let unpunched = self.unpunched.lock();
         let recent = unpunched.iter().filter(|(_, at)| now < **at + UNPUNCHED_TIME);
         recent.filter_map(|(peer, _)| peer_from_libp2p(peer)).collect()
     }

@@ -2,8 +2,7 @@
 //!
 //! A new value overwrites an unread one, so the sender never waits.
 
-use std::sync::{Mutex, PoisonError};
-
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 #[derive(Debug)]
@@ -20,14 +19,14 @@ impl<T> Default for Latest<T> {
 
 impl<T> Latest<T> {
     pub(super) fn put(&self, value: T) {
-        *self.value.lock().unwrap_or_else(PoisonError::into_inner) = Some(value);
+        *self.value.lock() = Some(value);
         self.changed.notify_one();
     }
 
     /// Waits for an unread value. Supports one receiver. Cancel-safe.
     pub(super) async fn take(&self) -> T {
         loop {
-            if let Some(value) = self.value.lock().unwrap_or_else(PoisonError::into_inner).take() {
+            if let Some(value) = self.value.lock().take() {
                 return value;
             }
             self.changed.notified().await;

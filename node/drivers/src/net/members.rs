@@ -1,9 +1,10 @@
 //! The current members and friends, shared by the behaviours that treat them differently.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use libp2p::PeerId;
+use parking_lot::RwLock;
 
 /// How another peer is related to this cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,17 +47,17 @@ impl MemberSet {
 
     /// Returns whether `peer` is a member.
     pub(super) fn contains(&self, peer: &PeerId) -> bool {
-        self.members.read().unwrap_or_else(PoisonError::into_inner).contains(peer)
+        self.members.read().contains(peer)
     }
 
     pub(super) fn count(&self) -> usize {
-        self.members.read().unwrap_or_else(PoisonError::into_inner).len()
+        self.members.read().len()
     }
 
     pub(super) fn role(&self, peer: &PeerId) -> Role {
         if self.contains(peer) {
             Role::Member
-        } else if self.friends.read().unwrap_or_else(PoisonError::into_inner).contains(peer) {
+        } else if self.friends.read().contains(peer) {
             Role::Friend
         } else {
             Role::Stranger
@@ -68,12 +69,12 @@ impl MemberSet {
     }
 
     pub(super) fn replace(&self, members: BTreeSet<PeerId>) {
-        *self.members.write().unwrap_or_else(PoisonError::into_inner) = members;
+        *self.members.write() = members;
     }
 
     /// Replaces the friends' peers, and returns the previous ones.
     pub(super) fn replace_friends(&self, friends: BTreeSet<PeerId>) -> BTreeSet<PeerId> {
-        let mut current = self.friends.write().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.friends.write();
         std::mem::replace(&mut current, friends)
     }
 }

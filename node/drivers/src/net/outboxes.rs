@@ -3,8 +3,8 @@
 //! The swarm task adds and removes members. Senders hold the lock only for a lookup.
 
 use std::collections::BTreeMap;
-use std::sync::{PoisonError, RwLock};
 
+use parking_lot::RwLock;
 use protocol_base::PeerId;
 use protocol_base::wire::{Class, Frame};
 use tokio::sync::mpsc;
@@ -60,21 +60,21 @@ pub(super) struct Outboxes(RwLock<BTreeMap<PeerId, PerClass<mpsc::Sender<Frame>>
 impl Outboxes {
     /// Returns `None` if the peer has no session.
     pub(super) fn outbox(&self, peer: PeerId, class: Class) -> Option<mpsc::Sender<Frame>> {
-        let links = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let links = self.0.read();
         links.get(&peer).map(|outboxes| outboxes.get(class).clone())
     }
 
     /// Adds a peer, or replaces its outboxes.
     pub(super) fn add(&self, peer: PeerId, outboxes: PerClass<mpsc::Sender<Frame>>) {
-        self.0.write().unwrap_or_else(PoisonError::into_inner).insert(peer, outboxes);
+        self.0.write().insert(peer, outboxes);
     }
 
     /// Senders blocked on the peer's outboxes get an error once its writer tasks end.
     pub(super) fn remove(&self, peer: PeerId) {
-        self.0.write().unwrap_or_else(PoisonError::into_inner).remove(&peer);
+        self.0.write().remove(&peer);
     }
 
     pub(super) fn clear(&self) {
-        self.0.write().unwrap_or_else(PoisonError::into_inner).clear();
+        self.0.write().clear();
     }
 }

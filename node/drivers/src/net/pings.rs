@@ -14,7 +14,7 @@ use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::io;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
@@ -30,6 +30,7 @@ use libp2p::swarm::{
     NetworkBehaviour, StreamUpgradeError, SubstreamProtocol, ToSwarm,
 };
 use libp2p::{Multiaddr, PeerId, Stream, StreamProtocol};
+use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use super::activity::Activity;
@@ -134,13 +135,13 @@ struct LastPing(Arc<Mutex<Option<Instant>>>);
 
 impl LastPing {
     fn record(&self, now: Instant) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(now);
+        *self.0.lock() = Some(now);
     }
 
     /// Returns how much longer the peer's next ping may take, unless it is overdue. The peer sends
     /// it only after the echo of the last one, so it shows that both directions work.
     fn next_within(&self, now: Instant) -> Option<Duration> {
-        let last = (*self.0.lock().unwrap_or_else(PoisonError::into_inner))?;
+        let last = (*self.0.lock())?;
         (last + INTERVAL + LATENESS_MAX).checked_duration_since(now)
     }
 }

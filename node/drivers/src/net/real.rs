@@ -6,7 +6,7 @@
 #![expect(clippy::disallowed_methods, reason = "drivers use the real clock")]
 
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -15,6 +15,7 @@ use node_runtime::env::{
     FriendPeers, Gossip, GuestProtocol, GuestRequest, Inbound, Lookup, Membership, Net, NetError,
     NetEvent, Opaque, Reach, Route,
 };
+use parking_lot::Mutex;
 use protocol_api::Link;
 use protocol_base::PeerId;
 use protocol_base::limits::{CONTENT_SOURCES_MAX, INBOX_FRAMES_MAX, NON_MEMBER_REQUEST_TIMEOUT};
@@ -330,11 +331,11 @@ impl Net for RealNet {
     }
 
     fn take_inbox(&self, class: Class) -> Option<mpsc::Receiver<Inbound>> {
-        self.0.inboxes.lock().unwrap_or_else(PoisonError::into_inner).get_mut(class).take()
+        self.0.inboxes.lock().get_mut(class).take()
     }
 
     fn take_events(&self) -> Option<mpsc::Receiver<NetEvent>> {
-        self.0.events.lock().unwrap_or_else(PoisonError::into_inner).take()
+        self.0.events.lock().take()
     }
 
     fn set_membership(&self, membership: Option<Membership>) {
@@ -362,7 +363,7 @@ impl Net for RealNet {
             GuestProtocol::Join => &self.0.guests,
             GuestProtocol::Overlay => &self.0.overlay,
         };
-        guests.lock().unwrap_or_else(PoisonError::into_inner).take()
+        guests.lock().take()
     }
 
     fn gossip(&self, bytes: Bytes) {
@@ -372,7 +373,7 @@ impl Net for RealNet {
     }
 
     fn take_gossip(&self) -> Option<mpsc::Receiver<Gossip>> {
-        self.0.gossip.lock().unwrap_or_else(PoisonError::into_inner).take()
+        self.0.gossip.lock().take()
     }
 
     async fn provide(&self, name: ProviderKey) -> bool {
@@ -390,7 +391,7 @@ impl Net for RealNet {
     }
 
     fn strangers(&self) -> Vec<String> {
-        self.0.overlay_peers.lock().unwrap_or_else(PoisonError::into_inner).addresses()
+        self.0.overlay_peers.lock().addresses()
     }
 
     fn set_friends(&self, friends: Vec<FriendPeers>) {
@@ -432,7 +433,7 @@ impl Net for RealNet {
     }
 
     fn reach(&self) -> Reach {
-        let mut reach = self.0.reach.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let mut reach = self.0.reach.lock().clone();
         // The only reachable peer among friends has nobody to test it.
         reach.direct = reach.direct.or(self.0.connections.has_public_inbound().then_some(true));
         reach.unpunched = self.0.connections.unpunched(Instant::now());

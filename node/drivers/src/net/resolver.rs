@@ -8,13 +8,14 @@
 
 use std::net::IpAddr;
 use std::num::NonZeroUsize;
-use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use dns_lookup::LookupErrorKind;
 use futures::future::select_ok;
 use lru::LruCache;
 use node_runtime::env::Lookup;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Semaphore;
 
 /// The resolver repeats a lost query after 5 s.
@@ -35,7 +36,7 @@ const ANSWERS_MAX: NonZeroUsize = NonZeroUsize::new(256).expect("256 is not zero
 fn last_answers() -> MutexGuard<'static, LruCache<String, Lookup>> {
     static ANSWERS: LazyLock<Mutex<LruCache<String, Lookup>>> =
         LazyLock::new(|| Mutex::new(LruCache::new(ANSWERS_MAX)));
-    ANSWERS.lock().unwrap_or_else(PoisonError::into_inner)
+    ANSWERS.lock()
 }
 
 pub(super) async fn look_up(name: &str) -> Lookup {

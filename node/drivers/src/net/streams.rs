@@ -239,7 +239,8 @@ async fn write_body(
 mod tests {
     use std::io;
     use std::pin::Pin;
-    use std::sync::{Arc, Mutex};
+    use std::sync::{Arc};
+    use parking_lot::{Mutex};
     use std::task::{Context, Poll};
 
     use bytes::Bytes;
@@ -324,7 +325,7 @@ mod tests {
             bytes: &[u8],
         ) -> Poll<io::Result<usize>> {
             let count = {
-                let mut used = self.used.lock().unwrap();
+                let mut used = self.used.lock();
                 used.push(self.name);
                 used.len()
             };
@@ -366,7 +367,7 @@ mod tests {
                 panic!("streams do not fail")
             });
         assert!(written.now_or_never().is_none(), "it waits for frames");
-        let used = used.lock().unwrap();
+        let used = used.lock();
         let on_first = used.find('b').expect("the newer stream was used");
         assert!(on_first <= 3 * BATCH_FRAMES_MAX, "{on_first} writes to the older stream");
         assert!(used[on_first..].chars().all(|name| name == 'b'));
@@ -394,7 +395,7 @@ mod tests {
             assert!(writer.as_mut().now_or_never().is_none());
         }
         assert_eq!(frames.capacity(), 2, "both frames were taken");
-        assert_eq!(*used.lock().unwrap(), "a");
+        assert_eq!(*used.lock(), "a");
     }
 
     #[test]

@@ -1,13 +1,14 @@
 //! Fetches and verifies blocks of remote clusters. All downloads on a peer share one [`Scheduler`].
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::{AbortHandle, abortable};
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use node_runtime::env::Env;
+use parking_lot::Mutex;
 use protocol_base::limits::{BLOCK_PATH_LENGTH_MAX, CONTENT_SOURCES_MAX};
 use protocol_base::{Cid, Codec, Fault, Kind};
 use protocol_federation::catalog::parts::{Addresses, BlockPath, Delivery, Outgoing, Scheduler};
@@ -46,7 +47,7 @@ pub(super) struct BlockClient {
 
 impl BlockClient {
     fn pending(&self, key: BlockKey) -> Arc<OnceCell<Bytes>> {
-        let mut pending = self.pending.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pending = self.pending.lock();
         pending.retain(|_, cell| cell.strong_count() > 0);
         let cell = pending.get(&key).and_then(Weak::upgrade).unwrap_or_default();
         pending.insert(key, Arc::downgrade(&cell));

@@ -1,11 +1,12 @@
 //! Bounded caches of where remote content was found, and where it was not.
 
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use lru::LruCache;
 use node_services::index::Document;
+use parking_lot::Mutex;
 use protocol_base::{Cid, Instant};
 
 use super::Catalogs;
@@ -40,12 +41,12 @@ impl FetchCaches {
     }
 
     pub(super) fn sources(&self, root: &Cid) -> Option<SharedSources> {
-        lock(&self.sources).get(root).cloned()
+        self.sources.lock().get(root).cloned()
     }
 
     /// Caches the sources of `root`, or forgets them if `sources` is `None`.
     pub(super) fn set_sources(&self, root: Cid, sources: Option<SharedSources>) {
-        let mut cached = lock(&self.sources);
+        let mut cached = self.sources.lock();
         match sources {
             Some(sources) => drop(cached.put(root, sources)),
             None => drop(cached.pop(&root)),
@@ -54,31 +55,26 @@ impl FetchCaches {
 
     /// Records that a lookup found no provider for `root`.
     pub(super) fn note_missed(&self, root: Cid, now: Instant) {
-        lock(&self.missed).put(root, now);
+        self.missed.lock().put(root, now);
     }
 
     /// Returns whether a recent lookup failed. This avoids one lookup for each block a client
     /// requests.
     pub(super) fn was_missed(&self, root: &Cid, now: Instant) -> bool {
-        lock(&self.missed).peek(root).is_some_and(|at| now.since(*at) < MISS_TTL)
+        self.missed.lock().peek(root).is_some_and(|at| now.since(*at) < MISS_TTL)
     }
 
     pub(super) fn remote_hit(&self, root: &Cid) -> Option<Document> {
-        lock(&self.remote_hits).get(&root.to_string()).cloned()
+        self.remote_hits.lock().get(&root.to_string()).cloned()
     }
 }
 
 impl Catalogs {
     /// Caches the hits of a remote search.
     pub(crate) fn remember<'a>(&self, documents: impl IntoIterator<Item = &'a Document>) {
-        let mut remote_hits = lock(&self.caches.remote_hits);
+        let mut remote_hits = self.caches.remote_hits.lock();
         for document in documents {
             remote_hits.put(document.cid.clone(), document.clone());
         }
     }
-}
-
-fn lock<T>(cache: &Mutex<T>) -> MutexGuard<'_, T> {
-    // A poisoned lock still holds consistent data.
-    cache.lock().unwrap_or_else(PoisonError::into_inner)
 }

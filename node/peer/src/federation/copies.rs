@@ -5,10 +5,11 @@
 //! checks it against the digest.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use node_runtime::env::{Batch, Disk, DiskError, Durability, Env, SideTable};
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::limits::LIST_ROWS_MAX;
 use protocol_base::{ClusterId, Fault, Kind};
 use protocol_federation::catalog::{Digest, EntryStub, Range, VerifiedRange};
@@ -30,7 +31,7 @@ pub(super) struct Copies(Arc<Mutex<BTreeMap<ClusterId, Digests>>>);
 
 impl Copies {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<ClusterId, Digests>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     pub(super) fn digests(&self, cluster: ClusterId) -> Digests {

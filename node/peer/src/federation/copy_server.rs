@@ -5,11 +5,11 @@
 //! daily budget. `Busy` means that this peer expects to have the data soon.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use node_runtime::env::{Env, Net};
+use parking_lot::Mutex;
 use protocol_base::format::Blob;
 use protocol_base::limits::PROVIDE_EVERY;
 use protocol_base::{ClusterId, Fault, Instant, Kind};
@@ -49,7 +49,7 @@ impl Budget {
 
     /// Takes `bytes` from the budget, and returns whether they fit.
     fn spend(&self, now: Instant, bytes: u64) -> bool {
-        let mut left = self.left.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut left = self.left.lock();
         if now >= left.0 {
             *left = (now.after(DAY), self.daily);
         }

@@ -4,12 +4,13 @@
 //! list is cached, and follows the rows that change.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use node_runtime::env::Env;
 use node_services::meta::{ChangedRows, Freshness};
+use parking_lot::Mutex;
 use protocol_base::format::Blob;
 use protocol_base::limits::{
     CLUSTER_PEERS_MAX, LIST_ROWS_MAX, OVERLAY_ENTRIES_BYTES_MAX, OVERLAY_IDS_MAX,
@@ -179,7 +180,7 @@ impl LocalCatalog {
         let mut changed_rows =
             lock.ok_or_else(|| Fault::new(Kind::Busy, "the catalog is being read"))?;
         let current = context.meta.read(Freshness::Local, catalog_and_audience).await?;
-        let known = self.listed.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let known = self.listed.lock().clone();
         if let Some(known) = known.as_ref().filter(|it| (it.catalog, it.audience) == current) {
             return Ok(Arc::clone(known));
         }
@@ -200,7 +201,7 @@ impl LocalCatalog {
             updated.unwrap_or(walked)
         };
         *changed_rows = rows;
-        *self.listed.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::clone(&listed));
+        *self.listed.lock() = Some(Arc::clone(&listed));
         Ok(listed)
     }
 
@@ -213,13 +214,13 @@ impl LocalCatalog {
         let version = version(&catalog);
         let now = context.env.now();
         let is_fresh = |(at, of, _): &CachedHead| *of == version && now.since(*at) < HEAD_TTL;
-        let cached = self.head.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let cached = self.head.lock().clone();
         if let Some((.., head)) = cached.filter(is_fresh) {
             return Ok(Some(head));
         }
         let signed = sign(context, catalog, self.issue(context).await, contacts(context)).await?;
         if let Some(head) = &signed {
-            let mut cached = self.head.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut cached = self.head.lock();
             *cached = Some((now, version, head.clone()));
         }
         Ok(signed)
@@ -232,7 +233,7 @@ impl LocalCatalog {
         catalog: Catalog,
     ) -> Result<Option<Bytes>, Fault> {
         // A cached head is older, so it could not open the catalog again.
-        *self.head.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.head.lock() = None;
         sign(context, catalog, self.issue(context).await, (0, Vec::new())).await
     }
 
@@ -242,7 +243,7 @@ impl LocalCatalog {
         context: &FederationContext<E>,
         closing: Head,
     ) -> Option<Bytes> {
-        *self.head.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.head.lock() = None;
         let head = Head { issued: self.issue(context).await, ..closing };
         let key = key_of(context).await.ok()??;
         context.env.compute(move || head.sign(&key)).await.ok()
@@ -280,7 +281,7 @@ impl LocalCatalog {
 
     /// Records the timestamp of a head signed by another member.
     pub(super) fn note_issued(&self, at: WallTime) {
-        let mut issued = self.issued.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut issued = self.issued.lock();
         *issued = at.max(*issued);
     }
 
@@ -288,7 +289,7 @@ impl LocalCatalog {
     async fn issue<E: Env>(&self, context: &FederationContext<E>) -> WallTime {
         // Without gossip, the other members cannot follow the coordinator's clock.
         let uses_own_clock = context.is_coordinator() || !context.is_open().await;
-        let mut issued = self.issued.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut issued = self.issued.lock();
         *issued = next_issued(*issued, context.env.wall(), uses_own_clock);
         *issued
     }

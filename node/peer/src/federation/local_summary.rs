@@ -4,13 +4,14 @@
 //! It covers only public entries and is built on demand, one build at a time. A cached summary may
 //! be stale and states its catalog version. It expires sooner if it contains withdrawn terms.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use node_runtime::env::Env;
 use node_services::index::Words;
 use node_services::meta::Freshness;
+use parking_lot::Mutex;
 use protocol_base::limits::{LIST_ROWS_MAX, SUMMARY_NAMES_MAX, SUMMARY_PART_BYTES};
 use protocol_base::{Fault, Instant};
 use protocol_federation::catalog::{Entry, OverlayResponse};
@@ -88,12 +89,12 @@ impl LocalSummary {
             return Ok(OverlayResponse::NotFound);
         }
         let now = context.env.now();
-        let cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let cached = self.cached.lock().clone();
         let cached = match cached.filter(|cached| cached.is_fresh(now, &catalog, from > 0)) {
             Some(cached) => CachedSummary { served_at: now, ..cached },
             None => build(context, catalog).await?,
         };
-        *self.cached.lock().unwrap_or_else(PoisonError::into_inner) = Some(cached.clone());
+        *self.cached.lock() = Some(cached.clone());
         if cached.bytes.is_empty() {
             return Ok(OverlayResponse::NotFound);
         }

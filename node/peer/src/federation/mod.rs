@@ -45,9 +45,10 @@ mod server;
 mod sources;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::limits::PROVIDER_SEARCHES_MAX;
 use protocol_base::{ClusterId, WallTime};
 use protocol_federation::catalog::{ClusterStatus, Heads, Holding, StoredVersion};
@@ -191,16 +192,16 @@ impl Catalogs {
 
     /// Records that a local user made use of these clusters' catalogs.
     pub(crate) fn note_used(&self, clusters: impl IntoIterator<Item = ClusterId>) {
-        self.used.lock().unwrap_or_else(PoisonError::into_inner).extend(clusters);
+        self.used.lock().extend(clusters);
     }
 
     fn take_used(&self) -> BTreeSet<ClusterId> {
-        std::mem::take(&mut self.used.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut self.used.lock())
     }
 
     /// Locks the routing state of searches inside remote documents.
     pub(crate) fn content_routes(&self) -> MutexGuard<'_, ContentRoutes> {
-        self.content_routes.lock().unwrap_or_else(PoisonError::into_inner)
+        self.content_routes.lock()
     }
 
     fn heads(&self) -> Vec<Bytes> {
@@ -217,7 +218,6 @@ impl Catalogs {
     }
 
     fn snapshot(&self) -> MutexGuard<'_, RegistrySnapshot> {
-        // A poisoned lock still holds consistent data.
-        self.snapshot.lock().unwrap_or_else(PoisonError::into_inner)
+        self.snapshot.lock()
     }
 }

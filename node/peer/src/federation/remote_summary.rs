@@ -2,11 +2,12 @@
 //!
 //! Summaries are held in memory and refetched after a restart.
 
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
 use node_runtime::env::Env;
+use parking_lot::MutexGuard;
 use protocol_base::format::FormatError;
 use protocol_base::limits::SUMMARY_BYTES_MAX;
 use protocol_base::{ClusterId, Instant};
@@ -119,8 +120,7 @@ async fn fetch<E: Env>(
 
 impl Catalogs {
     pub(super) fn summaries(&self) -> MutexGuard<'_, Summaries> {
-        // A poisoned lock still holds consistent data.
-        self.summaries.lock().unwrap_or_else(PoisonError::into_inner)
+        self.summaries.lock()
     }
 
     /// Returns the summary of an oversized catalog, and how often the cluster returned fewer hits

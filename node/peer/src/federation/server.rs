@@ -6,13 +6,14 @@
 //!
 //! Friends have their own request slots. Strangers share theirs, and an allowance of CPU time.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use node_runtime::env::{Env, GuestRequest};
 use node_services::index::ContentIndex;
 use node_services::meta::Freshness;
+use parking_lot::Mutex;
 use protocol_base::format::Blob;
 use protocol_base::{Cid, Fault, Kind, PeerId, TokenBucket};
 use protocol_federation::catalog::{
@@ -101,7 +102,7 @@ impl Capacity {
         request: impl Future<Output = Result<OverlayResponse, Fault>>,
     ) -> Result<OverlayResponse, Fault> {
         let Some(time) = &self.time else { return request.await };
-        let allowance = || time.lock().unwrap_or_else(PoisonError::into_inner);
+        let allowance = || time.lock();
         let started = env.now();
         if started < allowance().open_at() {
             return Ok(OverlayResponse::Busy { retry_after_ms: BUSY_MS });

@@ -4,12 +4,13 @@
 //! looked up only if none lists it or none delivers it in full. The lookup key hides the CID from
 //! the peers that store provider records, but the providers themselves see it.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use node_runtime::env::{Env, Net};
 use node_services::index::{Document, guarded};
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::limits::{CATALOG_CONTACTS_MAX, PROVIDER_LOOKUP_TIMEOUT};
 use protocol_base::{Cid, ClusterId, Fault, Kind, PeerId};
 use protocol_federation::catalog::parts::Addresses;
@@ -111,8 +112,7 @@ impl SharedSources {
 }
 
 fn lock(sources: &Mutex<Sources>) -> MutexGuard<'_, Sources> {
-    // A poisoned lock still holds consistent data.
-    sources.lock().unwrap_or_else(PoisonError::into_inner)
+    sources.lock()
 }
 
 /// Returns the catalog entries for `root`.

@@ -16,12 +16,13 @@ mod verify;
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
 use node_services::work::Work;
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::wire::Class;
 use protocol_base::{ClusterId, Fault, Kind, PeerId};
 use protocol_federation::follow::Import;
@@ -68,8 +69,7 @@ impl<E: Env> Follows<E> {
     }
 
     fn state(&self) -> MutexGuard<'_, FollowsState> {
-        // A poisoned lock still holds consistent data.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     pub(crate) fn queue(&self) -> Option<Work> {

@@ -1,7 +1,7 @@
 //! The services that the data path depends on, and the limits shared by all transfers.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use node_runtime::cache::BlockCache;
@@ -12,6 +12,7 @@ use node_services::peers::Peers;
 use node_services::sessions::Sessions;
 use node_services::store::Store;
 use node_services::work::Work;
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::fault_injection::Bugs;
 use protocol_base::limits::{
     HANDOFFS_MAX, REQUESTS_IN_FLIGHT_MAX, TRANSFER_BYTES_MAX, TRANSFERS_LATE_MAX, TRANSFERS_MAX,
@@ -222,13 +223,13 @@ impl<E: Env> ObjectContext<E> {
 
     /// Returns the link measurements.
     pub(super) fn uplink(&self) -> MutexGuard<'_, Uplink> {
-        self.state.uplink.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.uplink.lock()
     }
 
     /// Returns the latency estimates.
     pub(super) fn pace(&self) -> MutexGuard<'_, LatencyTracker> {
         // A panic can leave the estimates slightly off, but they decay.
-        self.state.pace.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.pace.lock()
     }
 
     /// Returns the number of active client transfers.

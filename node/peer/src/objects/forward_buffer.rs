@@ -4,11 +4,12 @@
 //! it keeps the newest. While it is forwarding, it borrows memory from the transfer budget to keep more.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use node_runtime::env::Env;
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::Cid;
 use protocol_base::limits::UPLOAD_WINDOW_BYTES;
 use tokio::sync::Notify;
@@ -74,7 +75,7 @@ impl State {
 
 impl ForwardBuffer {
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     pub(super) fn borrowed_bytes(&self) -> usize {

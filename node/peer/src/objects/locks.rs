@@ -5,11 +5,12 @@
 //! lease expires.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use node_runtime::env::Env;
 use node_services::meta::{EffectEvent, Meta};
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::{Actor, Effect, LockName, Op, Outcome};
 use tokio::sync::Notify;
@@ -29,8 +30,7 @@ pub struct LockWaits(Arc<Mutex<BTreeMap<WaiterKey, Arc<Notify>>>>);
 
 impl LockWaits {
     fn waiters(&self) -> MutexGuard<'_, BTreeMap<WaiterKey, Arc<Notify>>> {
-        // No update spans a possible panic, so a poisoned map is still valid.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Wakes clients when their locks are granted, until the peer stops.

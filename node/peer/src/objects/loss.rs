@@ -5,10 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::dag::pb::Node;
 use protocol_base::limits::{LIST_ROWS_MAX, READ_LINKS_MAX};
 use protocol_base::{Cid, Fault, Kind};
@@ -43,7 +43,7 @@ pub(crate) struct LostContent {
 
 impl LostContent {
     fn roots(&self) -> MutexGuard<'_, BTreeMap<Cid, Cid>> {
-        self.roots.lock().unwrap_or_else(PoisonError::into_inner)
+        self.roots.lock()
     }
 
     pub(crate) fn count(&self) -> u64 {
@@ -78,7 +78,7 @@ impl LostContent {
 
     /// Queues a root for a full search. If the queue is full, a later read queues it again.
     pub(crate) fn suspect(&self, root: Cid, block: Cid) {
-        let mut suspects = self.suspects.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut suspects = self.suspects.lock();
         if suspects.len() < LOST_ROOTS_MAX {
             suspects.insert(root, block);
             self.changed.notify_one();
@@ -86,7 +86,7 @@ impl LostContent {
     }
 
     pub(crate) fn take_suspects(&self) -> BTreeMap<Cid, Cid> {
-        std::mem::take(&mut self.suspects.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut self.suspects.lock())
     }
 
     pub(crate) fn clear(&self, root: &Cid) {

@@ -5,7 +5,7 @@
 //! before the commit.
 
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,6 +13,7 @@ use futures::{Stream, StreamExt};
 use lru::LruCache;
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
+use parking_lot::Mutex;
 use protocol_base::dag::Content;
 use protocol_base::{Cid, Fault, Instant, Kind, OwnerId};
 use protocol_metadata::metadata::s3::S3Op;
@@ -57,11 +58,11 @@ impl Default for RenewalCache {
 
 impl RenewalCache {
     fn when(&self, renewal: &Renewal) -> Option<Instant> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(renewal).copied()
+        self.0.lock().get(renewal).copied()
     }
 
     fn note(&self, renewal: Renewal, at: Instant) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).put(renewal, at);
+        self.0.lock().put(renewal, at);
     }
 }
 

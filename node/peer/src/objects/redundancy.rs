@@ -3,11 +3,12 @@
 //! The status needs that record for the uploads that its last count of copies did not see.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::Instant;
 use protocol_blocks::transfer::{Margin, NeededWrite};
 use protocol_metadata::metadata::{Effect, query};
@@ -100,6 +101,6 @@ impl<E: Env> ObjectContext<E> {
     }
 
     fn margins(&self) -> MutexGuard<'_, BTreeMap<Margin, MarginUse>> {
-        self.state.redundancy.margins.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.redundancy.margins.lock()
     }
 }

@@ -1,8 +1,8 @@
 //! The services that repair depends on.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use node_runtime::env::Env;
@@ -11,6 +11,7 @@ use node_services::meta::Meta;
 use node_services::peers::{Peers, Placements};
 use node_services::store::Store;
 use node_services::work::Work;
+use parking_lot::Mutex;
 use protocol_base::fault_injection::Bugs;
 use protocol_base::{Instant, PeerId};
 use protocol_blocks::repair::ClientLatency;
@@ -62,13 +63,12 @@ impl<E: Env> RepairContext<E> {
     /// Records that a peer rejected a block for lack of space.
     pub(super) fn note_full(&self, peer: PeerId) {
         let until = self.env.now().after(FULL_FOR);
-        // A poisoned lock still holds consistent data.
-        self.full.lock().unwrap_or_else(PoisonError::into_inner).insert(peer, until);
+        self.full.lock().insert(peer, until);
     }
 
     /// Returns whether a peer recently reported a full disk.
     pub(super) fn is_full(&self, peer: PeerId) -> bool {
-        let full = self.full.lock().unwrap_or_else(PoisonError::into_inner);
+        let full = self.full.lock();
         full.get(&peer).is_some_and(|until| self.env.now() < *until)
     }
 

@@ -3,8 +3,9 @@
 //! An empty repair plan does not show that, because it is also empty until a change is noticed.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::erasure::StorageClass;
 use protocol_base::topology::Epoch;
 
@@ -22,7 +23,7 @@ struct VerificationResults {
 
 impl Verification {
     fn results(&self) -> MutexGuard<'_, VerificationResults> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     pub(super) fn set_class(&self, class: StorageClass, stamp: Option<u64>) {

@@ -4,11 +4,11 @@
 //! indexer therefore batches changes, and defers commits while there are no searches. A search asks
 //! for a commit and waits for it, so that it finds what was written just before.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use node_runtime::env::Env;
 use node_services::meta::Meta;
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::Instant;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -49,8 +49,7 @@ pub(super) struct IndexProgress {
 
 impl IndexProgress {
     pub(super) fn status(&self) -> MutexGuard<'_, IndexStatus> {
-        // A poisoned lock still holds consistent data.
-        self.status.lock().unwrap_or_else(PoisonError::into_inner)
+        self.status.lock()
     }
 
     /// Returns whether a commit may be deferred.

@@ -1,10 +1,10 @@
 //! Keeps the responses of other clusters for the later pages of a search.
 
 use std::num::NonZeroUsize;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use lru::LruCache;
+use parking_lot::Mutex;
 use protocol_base::{ClusterId, Fault, Instant};
 use protocol_federation::catalog::ClusterStatus;
 
@@ -42,8 +42,7 @@ impl<T: Clone> RemoteCache<T> {
         is_next_page: bool,
         search: impl Future<Output = Result<T, Fault>>,
     ) -> Result<T, Fault> {
-        // A poisoned lock still holds consistent data.
-        let cache = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let cache = || self.0.lock();
         if is_next_page
             && let Some((at, results)) = cache().get(&key)
             && now.since(*at) < REMOTE_CACHE_TTL

@@ -4,7 +4,7 @@
 
 mod extensions;
 
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use node_runtime::env::Env;
@@ -14,6 +14,7 @@ use node_services::meta::Meta;
 use node_services::peers::StatsSource;
 use node_services::store::Store;
 use node_services::work::Work;
+use parking_lot::Mutex;
 use protocol_base::membership::Counters;
 use protocol_base::wire::{BlockOutcome, ExtensionRequest, Reply, Request};
 use protocol_base::{Cid, Fault, Kind, PeerId};
@@ -119,8 +120,7 @@ impl<E: Env> Handler for PeerHandler<E> {
                     self.env.sha256_of_upload(owner, bytes.clone()).await == *cid.digest()
                 };
                 if !is_intact {
-                    let limiter = self.limiter.lock();
-                    let mut limiter = limiter.unwrap_or_else(PoisonError::into_inner);
+                    let mut limiter = self.limiter.lock();
                     if limiter.may_log(from, self.env.now()) {
                         warn!(peer = %from, %cid, "block rejected: its bytes do not match its CID");
                     }

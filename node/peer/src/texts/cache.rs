@@ -4,20 +4,20 @@
 //! together. A row's key is the extractor version followed by the binary CID of the file's root.
 //! Writes are not synced, because a lost text can be fetched again.
 
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use node_runtime::env::{Batch, Disk, DiskError, Durability, Env, SideTable};
 use node_services::store::StoreSettings;
+use parking_lot::Mutex;
 use prometheus_client::metrics::gauge::Gauge;
 use protocol_base::limits::TEXT_STORED_BYTES_MAX;
 use protocol_base::{Cid, Fault, Instant, Kind};
 use protocol_federation::text::{EXTRACTOR_VERSION, StoredText, TextHeader, TextRequest, Tools};
 use tracing::warn;
 
-use super::{format_fault, lock, roots_of};
+use super::{format_fault, roots_of};
 
 const TABLES: [SideTable; 2] = [SideTable::TextHeaders, SideTable::Texts];
 
@@ -60,7 +60,7 @@ impl<E: Env> TextCache<E> {
         let Ok(space) = self.env.disk().metadata_space().await else { return false };
         let spare_bytes = space.free_bytes.saturating_sub(TEXT_STORED_BYTES_MAX as u64);
         let is_full = spare_bytes / 2 <= self.store.reserve_on(space)
-            || self.env.now() < *lock(&self.full_until);
+            || self.env.now() < *self.full_until.lock();
         if !self.was_full.swap(is_full, Ordering::Relaxed) && is_full {
             warn!("the disk is nearly full; documents are not indexed until space is freed");
         }
@@ -264,7 +264,7 @@ impl<E: Env> TextCache<E> {
         }
         let written = self.env.disk().write(batch, Durability::Buffered).await;
         if matches!(written, Err(DiskError::Full)) {
-            *lock(&self.full_until) = self.env.now().after(FULL_FOR);
+            *self.full_until.lock() = self.env.now().after(FULL_FOR);
         }
         written.map_err(disk_fault)
     }

@@ -13,7 +13,7 @@ use protocol_base::{Cid, Fault, Kind, PeerId};
 use protocol_federation::text::{REQUEST_ROOTS_MAX, StoredText, TextCall, TextReply, TextRequest};
 use tracing::debug;
 
-use super::{Texts, format_fault, lock, roots_of};
+use super::{Texts, format_fault, roots_of};
 
 /// Timeout of a request, which moves about as much as a block.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -111,7 +111,7 @@ impl<E: Env> Texts<E> {
         };
         asked.await.unwrap_or_else(|fault| {
             debug!(%peer, err = %fault, "cannot get texts from their coordinator");
-            lock(&self.shared.members).avoid(self.env().now(), peer);
+            self.shared.members.lock().avoid(self.env().now(), peer);
             false
         })
     }

@@ -12,8 +12,8 @@ use protocol_blocks::work::{ExtractJob, Priority};
 use protocol_federation::text::{TextCall, TextLane, TextRequest, Tools};
 use tracing::debug;
 
+use super::Texts;
 use super::queue::TextQueue;
-use super::{Texts, lock};
 
 /// How long a request waits for its jobs. A small file thus needs only one request.
 const JOB_WAIT: Duration = Duration::from_millis(250);
@@ -97,7 +97,7 @@ impl<E: Env> Texts<E> {
     /// Returns the peers to ask for texts. The fullest come first, because they are not new.
     pub(super) fn sources(&self) -> Vec<PeerId> {
         let view = self.context().peers.view();
-        let members = lock(&self.shared.members);
+        let members = self.shared.members.lock();
         let online = view.remaining_peers(&[view.own()]).into_iter().map(|online| online.peer);
         online.filter(|peer| members.can_run(*peer, Tools::NONE)).take(SOURCES_MAX).collect()
     }

@@ -21,7 +21,7 @@ use tracing::{debug, warn};
 
 use super::cache::satisfies;
 use super::queue::TextQueue;
-use super::{Texts, format_fault, lock};
+use super::{Texts, format_fault};
 use crate::repair::read_block;
 
 /// Timeout for reading one block from any of its sources. A hung disk must not hold a job forever.
@@ -68,7 +68,7 @@ impl<E: Env> Texts<E> {
             + own.downloads.get()
             + own.uploads.get();
         let now = self.env().now();
-        let mut clients = lock(&self.shared.clients);
+        let mut clients = self.shared.clients.lock();
         if requests != clients.requests {
             *clients = ClientActivity { requests, until: now.after(CLIENTS_LINGER) };
         }
@@ -99,7 +99,7 @@ impl<E: Env> Texts<E> {
                 };
                 // The job keeps its slot during the rest, so that this peer steals no other.
                 let now = env.now();
-                let mut rest = lock(&queue.broken_until).since(now);
+                let mut rest = queue.broken_until.lock().since(now);
                 if job.spec.priority == Priority::Idle && self.has_clients() {
                     rest = rest.max(REST_MAX.min(now.since(started) * REST_FACTOR));
                 }
@@ -167,7 +167,7 @@ impl<E: Env> Texts<E> {
             }
             (Err(fault), Some(ReadFailure::Unavailable)) => return Err(fault),
             (Err(fault), None) => {
-                *lock(&queue.broken_until) = self.env().now().after(BROKEN_FOR);
+                *queue.broken_until.lock() = self.env().now().after(BROKEN_FOR);
                 return Err(fault);
             }
         };

@@ -12,7 +12,7 @@ use protocol_federation::text::{TextCall, TextRequest, Tools};
 use protocol_metadata::metadata::query;
 use tracing::debug;
 
-use super::{Texts, lock};
+use super::Texts;
 
 /// How often the local peer table is checked for changes.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -69,18 +69,18 @@ impl<E: Env> Texts<E> {
     /// can have, so a file is improved only once.
     #[must_use]
     pub fn cluster_tools(&self) -> Tools {
-        let members = lock(&self.shared.members);
+        let members = self.shared.members.lock();
         let tools = members.known.values().filter_map(|member| member.tools);
         tools.chain(self.own_tools()).max_by_key(|tools| tools.rank()).unwrap_or_default()
     }
 
     /// Returns whether [`Self::follow_members`] is running, as it does while a bucket is indexed.
     pub(super) fn is_following_members(&self) -> bool {
-        !lock(&self.shared.members).known.is_empty()
+        !self.shared.members.lock().known.is_empty()
     }
 
     pub(super) fn is_ready(&self) -> bool {
-        lock(&self.shared.members).is_ready
+        self.shared.members.lock().is_ready
     }
 
     /// Returns a file's coordinator, or `None` if no suitable peer is online.
@@ -90,7 +90,7 @@ impl<E: Env> Texts<E> {
         let mut peers = view.placement().ranked(Partition::of(&request.root), view.peers().len());
         // The only peer with a tool may store no blocks.
         peers.extend(view.peers().keys());
-        let members = lock(&self.shared.members);
+        let members = self.shared.members.lock();
         peers.retain(|peer| view.is_online(*peer) && members.can_run(*peer, request.needs));
         let is_avoided =
             |peer: &PeerId| members.avoided_until.get(peer).is_some_and(|at| now < *at);
@@ -116,7 +116,7 @@ impl<E: Env> Texts<E> {
                 reported = online;
             }
             if !self.is_ready() && self.has_met_members().await {
-                lock(&self.shared.members).is_ready = true;
+                self.shared.members.lock().is_ready = true;
             }
             self.env().sleep_until(self.env().now().after(POLL_INTERVAL)).await;
         }
@@ -127,7 +127,7 @@ impl<E: Env> Texts<E> {
     fn refresh_members(&self) -> Vec<(PeerId, u64)> {
         let now = self.env().now();
         let view = self.context().peers.view();
-        let mut members = lock(&self.shared.members);
+        let mut members = self.shared.members.lock();
         members.avoided_until.retain(|_, until| now < *until);
         members.known.retain(|peer, member| {
             if *peer == view.own() {
@@ -159,13 +159,13 @@ impl<E: Env> Texts<E> {
         };
         let now = self.env().now();
         let member = MemberTools { incarnation, tools, asked_at: now, online_at: now };
-        lock(&self.shared.members).known.insert(peer, member);
+        self.shared.members.lock().known.insert(peer, member);
     }
 
     /// Returns the incarnation of each other online member that extracts.
     pub(super) fn online_extractors(&self) -> BTreeMap<PeerId, u64> {
         let view = self.context().peers.view();
-        let members = lock(&self.shared.members);
+        let members = self.shared.members.lock();
         let online = members.known.iter().filter(|(peer, member)| {
             **peer != view.own() && view.is_online(**peer) && member.tools.is_some()
         });
@@ -181,7 +181,7 @@ impl<E: Env> Texts<E> {
         // A new peer replays every past topology, so its own view is not enough.
         let read = context.meta.read(Freshness::Latest, |state| query::topologies(state));
         let Ok(topologies) = read.await else { return false };
-        let members = lock(&self.shared.members);
+        let members = self.shared.members.lock();
         topologies.first().is_some_and(|topology| {
             topology.epoch() == context.peers.view().placement().topology().epoch()
                 && topology.peers().iter().all(|peer| members.known.contains_key(&peer.id))

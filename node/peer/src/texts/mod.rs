@@ -18,10 +18,11 @@ mod server;
 mod sweep;
 mod task;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use node_runtime::env::{Env, Extractor, Opaque};
 use node_services::store::StoreSettings;
+use parking_lot::Mutex;
 use protocol_base::format::FormatError;
 use protocol_base::{Cid, Fault, Instant, Kind};
 use protocol_federation::text::{Extraction, TextState, Tools};
@@ -114,13 +115,8 @@ impl<E: Env> Texts<E> {
     }
 
     fn queue(&self) -> Option<Arc<TextQueue>> {
-        lock(&self.shared.queue).clone()
+        self.shared.queue.lock().clone()
     }
-}
-
-/// Locks state that stays consistent even if the lock is poisoned.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn format_fault(error: FormatError) -> Fault {

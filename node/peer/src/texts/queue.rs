@@ -3,17 +3,18 @@
 //! It is a second instance of the work-stealing queue, so its jobs neither take repair's slots nor
 //! count in repair's status. It is not stored, because requests submit its jobs again.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use node_runtime::env::Env;
 use node_services::work::{SuitabilityFn, Work, run_in_memory};
+use parking_lot::Mutex;
 use protocol_base::{Fault, Instant, Kind, PeerId};
 use protocol_blocks::work::{Affinity, ExtractJob, JobSpec, Policy};
 use protocol_federation::text::{TextLane, TextRequest, TextWindow, Tools};
 use tokio::sync::Notify;
 
-use super::{Texts, lock};
+use super::Texts;
 use node_services::work::WorkQueue;
 
 /// The first pause of a peer that has run out of jobs. It is short because most jobs are.
@@ -37,7 +38,7 @@ pub(super) struct TextQueue {
 impl TextQueue {
     /// Fails if this peer's parser could not run a moment ago.
     pub(super) fn require_parser(&self, now: Instant) -> Result<(), Fault> {
-        if now < *lock(&self.broken_until) {
+        if now < *self.broken_until.lock() {
             return Err(Fault::new(Kind::Unavailable, "this peer cannot run its document parser"));
         }
         Ok(())
@@ -50,23 +51,23 @@ impl TextQueue {
         wanted: &[TextRequest],
         is_recent: bool,
     ) -> Vec<(TextRequest, TextLane)> {
-        let mut window = lock(&self.window);
+        let mut window = self.window.lock();
         wanted.iter().filter_map(|it| Some((*it, window.admit(now, it, is_recent)?))).collect()
     }
 
     pub(super) fn finish(&self, request: &TextRequest) {
-        lock(&self.window).finish(request);
+        self.window.lock().finish(request);
         self.ended.notify_waiters();
     }
 
     pub(super) fn fail(&self, now: Instant, request: &TextRequest) {
-        lock(&self.window).fail(now, request);
+        self.window.lock().fail(now, request);
         self.ended.notify_waiters();
     }
 
     /// Returns whether any of these files is not waiting for a retry.
     pub(super) fn expects_any(&self, now: Instant, wanted: &[TextRequest]) -> bool {
-        let window = lock(&self.window);
+        let window = self.window.lock();
         wanted.iter().any(|request| !window.is_backing_off(now, request))
     }
 
@@ -74,7 +75,7 @@ impl TextQueue {
     pub(super) async fn wait_for(&self, wanted: &[TextRequest]) {
         loop {
             let ended = self.ended.notified();
-            if !wanted.iter().any(|request| lock(&self.window).is_active(request)) {
+            if !wanted.iter().any(|request| self.window.lock().is_active(request)) {
                 return;
             }
             ended.await;
@@ -93,7 +94,7 @@ impl<E: Env> Texts<E> {
             window: Mutex::default(),
             ended: Notify::new(),
         });
-        *lock(&self.shared.queue) = Some(Arc::clone(&queue));
+        *self.shared.queue.lock() = Some(Arc::clone(&queue));
         let mut policy = Policy {
             background_slots: 1,
             // A file's size says too little about its cost to balance busy peers by it.
@@ -117,7 +118,7 @@ impl<E: Env> Texts<E> {
 
     fn affinity(&self, peer: PeerId, spec: &JobSpec) -> Affinity {
         let Some(job) = ExtractJob::of(spec) else { return Affinity::Not };
-        if !lock(&self.shared.members).can_run(peer, Tools::from_bits(job.tools)) {
+        if !self.shared.members.lock().can_run(peer, Tools::from_bits(job.tools)) {
             Affinity::Not
         } else if self.context().peers.view().assigned(&job.root).contains(&peer) {
             Affinity::Well

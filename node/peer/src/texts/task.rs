@@ -10,8 +10,8 @@ use protocol_metadata::metadata::{BucketName, Effect, query};
 use tokio::sync::Notify;
 use tracing::debug;
 
+use super::Texts;
 use super::members::TextMembers;
-use super::{Texts, lock};
 
 /// Retry delay after the metadata could not be read.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -68,8 +68,8 @@ impl<E: Env> Texts<E> {
                 is_running = buckets.wait_until(false) => is_running,
                 _ = working => false,
             };
-            *lock(&self.shared.queue) = None;
-            *lock(&self.shared.members) = TextMembers::default();
+            *self.shared.queue.lock() = None;
+            *self.shared.members.lock() = TextMembers::default();
             if !is_running {
                 return;
             }

@@ -4,9 +4,10 @@
 //! has no background task and no time-based policy, so the same calls always keep the same blocks.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, TryLockError};
+use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use protocol_base::Cid;
 
 use super::metrics::CacheMetrics;
@@ -42,18 +43,12 @@ struct Enabled {
 
 impl Enabled {
     fn table(&self) -> Table {
-        // The table stays valid even if the lock is poisoned.
-        self.table.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.table.read().clone()
     }
 
     /// Returns `None` instead of waiting for the lock, because resizing a large table takes seconds.
     fn try_lock(&self) -> Option<MutexGuard<'_, ()>> {
-        match self.insert_lock.try_lock() {
-            Ok(insert_lock) => Some(insert_lock),
-            // The lock protects no data, so poisoning can be ignored.
-            Err(TryLockError::Poisoned(insert_lock)) => Some(insert_lock.into_inner()),
-            Err(TryLockError::WouldBlock) => None,
-        }
+        self.insert_lock.try_lock()
     }
 }
 
@@ -140,7 +135,7 @@ impl BlockCache {
         let table = enabled.table();
         if table.needs_resize() {
             let resized = table.resized();
-            *enabled.table.write().unwrap_or_else(PoisonError::into_inner) = resized;
+            *enabled.table.write() = resized;
         }
     }
 

@@ -3,9 +3,8 @@
 //! Readers and moka's deferred cleanup can hold an entry for a while after that. They then hold
 //! only the empty slot.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::ENTRY_OVERHEAD_BYTES;
 
@@ -52,7 +51,6 @@ impl Slot {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Bytes>> {
-        // The bytes stay valid even if the lock is poisoned.
-        self.bytes.lock().unwrap_or_else(PoisonError::into_inner)
+        self.bytes.lock()
     }
 }

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use protocol_base::limits::{
     BLOCK_REQUEST_TIMEOUT, CREDIT_BYTES, FRAME_BODY_BYTES_MAX, REQUESTS_IN_FLIGHT_MAX,
 };
@@ -105,27 +106,26 @@ impl Drop for PendingRequestGuard<'_> {
 impl RpcShared {
     fn pending(
         &self,
-    ) -> std::sync::MutexGuard<'_, BTreeMap<RequestKey, oneshot::Sender<Result<Reply, Fault>>>>
+    ) -> parking_lot::MutexGuard<'_, BTreeMap<RequestKey, oneshot::Sender<Result<Reply, Fault>>>>
     {
-        // The map stays consistent even if the lock is poisoned.
-        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
+        self.pending.lock()
     }
 
-    fn responded(&self) -> std::sync::MutexGuard<'_, BTreeMap<(PeerId, Class), Instant>> {
-        self.responded.lock().unwrap_or_else(PoisonError::into_inner)
+    fn responded(&self) -> parking_lot::MutexGuard<'_, BTreeMap<(PeerId, Class), Instant>> {
+        self.responded.lock()
     }
 
-    fn backlogs(&self) -> std::sync::MutexGuard<'_, BTreeMap<PeerId, Backlog>> {
-        self.backlogs.lock().unwrap_or_else(PoisonError::into_inner)
+    fn backlogs(&self) -> parking_lot::MutexGuard<'_, BTreeMap<PeerId, Backlog>> {
+        self.backlogs.lock()
     }
 
     fn window(&self, peer: PeerId, class: Class) -> Arc<Window> {
-        let mut windows = self.windows.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut windows = self.windows.lock();
         Arc::clone(windows.entry((peer, class)).or_default())
     }
 
     fn credit(&self, peer: PeerId, class: Class, pool: CreditPool) -> Arc<Semaphore> {
-        let mut credits = self.credits.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut credits = self.credits.lock();
         let full = || Arc::new(Semaphore::new(CREDIT_BYTES as usize));
         Arc::clone(credits.entry((peer, class, pool)).or_insert_with(full))
     }
@@ -147,11 +147,11 @@ impl<E: Env> Rpc<E> {
     /// Returns the preset that scales every request's timeout.
     #[must_use]
     pub fn timeouts(&self) -> TimeoutPreset {
-        *self.shared.timeouts.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.shared.timeouts.lock()
     }
 
     pub fn set_timeouts(&self, preset: TimeoutPreset) {
-        *self.shared.timeouts.lock().unwrap_or_else(PoisonError::into_inner) = preset;
+        *self.shared.timeouts.lock() = preset;
     }
 
     /// Returns how long a transfer now waits for one block before it turns to another replica.

@@ -3,9 +3,10 @@
 //! A stream delivers in order. Without this limit, a small request on a slow link would wait
 //! minutes behind a whole transfer window.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use protocol_base::limits::{CHUNK_BYTES, CREDIT_BYTES};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -36,7 +37,7 @@ impl Window {
 
     /// Frees the slot of a request that got its response after `elapsed`.
     pub(super) fn leave(&self, slot: OwnedSemaphorePermit, elapsed: Duration) {
-        let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut slots = self.slots.lock();
         if elapsed < TARGET_RESPONSE_TIME && *slots < SLOTS_MAX {
             *slots += 1;
             self.free.add_permits(1);

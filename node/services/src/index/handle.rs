@@ -6,8 +6,9 @@
 use std::collections::BTreeSet;
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use parking_lot::{RwLock};
 use node_runtime::env::{MemoryBudget, Opaque};
 use protocol_base::{ClusterId, Fault, Kind};
 use tantivy::schema::{Field, IndexRecordOption};
@@ -104,7 +105,7 @@ impl Index {
     }
 
     pub(super) fn storage(&self) -> Arc<Storage> {
-        Arc::clone(&self.0.storage.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.0.storage.read())
     }
 
     pub(super) fn searcher(&self) -> Searcher {

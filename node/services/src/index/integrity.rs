@@ -3,7 +3,7 @@
 //! Files are verified periodically, after a failed operation, and before a merge. A corrupt index
 //! refuses reads and writes until the task that fills it calls [`Index::repair`].
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use node_runtime::env::{Env, Opaque};
@@ -104,7 +104,7 @@ impl Index {
         self.close();
         let storage =
             Storage::open(folder, &self.0.fields, &self.0.kind).map_err(|error| failed(&error))?;
-        *self.0.storage.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(storage);
+        *self.0.storage.write() = Arc::new(storage);
         self.0.health.is_corrupt.send_replace(false);
         Ok(())
     }

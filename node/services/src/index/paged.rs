@@ -12,9 +12,10 @@ use std::ops::Range;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use protocol_base::sealing::{Cipher, SEAL_BYTES};
 use tantivy::HasLen;
 use tantivy::directory::{
@@ -48,7 +49,7 @@ impl PagedFiles {
     }
 
     pub(super) fn open(&self, name: &Path) -> io::Result<Arc<dyn FileHandle>> {
-        let mut open = lock(&self.open);
+        let mut open = self.open.lock();
         if let Some(file) = open.get(name).and_then(Weak::upgrade) {
             return Ok(file);
         }
@@ -111,10 +112,6 @@ impl PagedFiles {
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 fn page_key(name: &Path, number: usize) -> Vec<u8> {
     [name.as_os_str().as_bytes(), &(number as u64).to_be_bytes()[..]].concat()
 }
@@ -163,7 +160,7 @@ impl PagedFile {
     }
 
     fn page(&self, number: usize) -> io::Result<OwnedBytes> {
-        if let Some((recent, page)) = &*lock(&self.recent)
+        if let Some((recent, page)) = &*self.recent.lock()
             && *recent == number
         {
             return Ok(page.clone());
@@ -172,7 +169,7 @@ impl PagedFile {
         let length = (self.length - number * PAGE_BYTES).min(PAGE_BYTES);
         let stored = self.read_stored(number * (PAGE_BYTES + seal_bytes), length + seal_bytes)?;
         let page = OwnedBytes::new(decode(self.cipher.as_ref(), &self.name, number, stored)?);
-        *lock(&self.recent) = Some((number, page.clone()));
+        *self.recent.lock() = Some((number, page.clone()));
         Ok(page)
     }
 

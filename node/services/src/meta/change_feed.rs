@@ -2,9 +2,10 @@
 //!
 //! Readers poll it, so a write wakes none of them, however many are waiting.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use node_runtime::env::Env;
+use parking_lot::{Mutex, MutexGuard};
 use protocol_metadata::metadata::feed::Ring;
 
 use super::handle::Meta;
@@ -19,7 +20,7 @@ impl ChangeFeed {
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, Ring> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

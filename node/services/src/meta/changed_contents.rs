@@ -1,9 +1,9 @@
 //! Collects changed objects for the content indexer, only in the buckets that it follows.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use node_runtime::env::Env;
+use parking_lot::{Mutex, MutexGuard};
 use protocol_federation::search::Backlog;
 use protocol_metadata::metadata::{BucketName, Effect};
 
@@ -19,7 +19,7 @@ pub struct ChangedContents {
 
 impl ChangedContents {
     fn buckets(&self) -> MutexGuard<'_, BTreeSet<BucketName>> {
-        self.buckets.lock().unwrap_or_else(PoisonError::into_inner)
+        self.buckets.lock()
     }
 
     pub(super) fn record(&self, effects: &[Effect]) {

@@ -3,9 +3,8 @@
 //! Unlike a subscription to effects, this starts when the state machine opens, so it includes the
 //! entries that are replayed at startup. It wakes its reader once per batch instead of once per write.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 use node_runtime::env::Env;
+use parking_lot::{Mutex, MutexGuard};
 use protocol_federation::search::Backlog;
 use protocol_metadata::metadata::{Effect, ObjectName};
 use tokio::sync::Notify;
@@ -28,7 +27,7 @@ impl Default for ChangedObjects {
 
 impl ChangedObjects {
     fn backlog(&self) -> MutexGuard<'_, Backlog> {
-        self.backlog.lock().unwrap_or_else(PoisonError::into_inner)
+        self.backlog.lock()
     }
 
     pub(super) fn update(&self, change: impl FnOnce(&mut Backlog)) {

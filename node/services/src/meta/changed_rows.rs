@@ -1,9 +1,10 @@
 //! Collects the rows that the state machine changes, so that a copy of the metadata can follow it without
 //! reading all rows.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use node_runtime::env::Env;
+use parking_lot::Mutex;
 use protocol_base::{Fault, Kind};
 use protocol_metadata::backup::BackupHeader;
 use protocol_metadata::backup::appended::{Changes, cost};
@@ -64,12 +65,12 @@ impl RowCollectors {
         let changes = Some(Changes::new());
         let collected = Collected { changes, bytes: 0, bytes_max, wants, index: 0 };
         let collected = Arc::new(Mutex::new(collected));
-        lock(&self.0).push(Arc::downgrade(&collected));
+        self.0.lock().push(Arc::downgrade(&collected));
         ChangedRows(collected)
     }
 
     fn for_each(&self, visit: impl Fn(&mut Collected)) {
-        lock(&self.0).retain(|it| it.upgrade().inspect(|it| visit(&mut lock(it))).is_some());
+        self.0.lock().retain(|it| it.upgrade().inspect(|it| visit(&mut it.lock())).is_some());
     }
 }
 
@@ -78,7 +79,7 @@ impl ChangedRows {
     /// write. Returns `None` once a change has been missed.
     #[must_use]
     pub fn take(&self) -> Option<(u64, Changes)> {
-        let mut collected = lock(&self.0);
+        let mut collected = self.0.lock();
         collected.bytes = 0;
         Some((collected.index, std::mem::take(collected.changes.as_mut()?)))
     }
@@ -111,10 +112,6 @@ impl<E: Env> Meta<E> {
         let Some((last_index, changes)) = rows.take() else { return Ok(None) };
         Ok(Some((self.backup_header(index.max(last_index)).await?, changes)))
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

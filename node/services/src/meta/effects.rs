@@ -4,9 +4,10 @@
 //! overflow or a snapshot install it receives [`EffectEvent::Missed`] and must reread the state. No
 //! change is lost without notice.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use protocol_base::limits::META_EFFECTS_MAX;
 use protocol_federation::search::Backlog;
 use protocol_metadata::metadata::Effect;
@@ -91,7 +92,7 @@ impl EffectPublisher {
         let (queue, receiver) = mpsc::channel(META_EFFECTS_MAX);
         let missed = Arc::new(AtomicBool::new(false));
         let subscriber = Subscriber { wants, queue, missed: Arc::clone(&missed) };
-        let mut subscribers = self.subscribers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut subscribers = self.subscribers.lock();
         // Short subscriptions would pile up while no command is applied.
         subscribers.retain(|subscriber| !subscriber.queue.is_closed());
         subscribers.push(subscriber);
@@ -102,7 +103,7 @@ impl EffectPublisher {
     pub(super) fn publish(&self, effects: &[Effect]) {
         self.changed_objects.record(effects, |_| true);
         self.changed_contents.record(effects);
-        let mut subscribers = self.subscribers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut subscribers = self.subscribers.lock();
         subscribers.retain(|subscriber| !subscriber.queue.is_closed());
         for subscriber in subscribers.iter() {
             let mut wanted = effects.iter().filter(|effect| (subscriber.wants)(effect));
@@ -119,7 +120,7 @@ impl EffectPublisher {
     pub(super) fn publish_missed(&self) {
         self.changed_objects.add(Backlog::All);
         self.changed_contents.objects.add(Backlog::All);
-        let subscribers = self.subscribers.lock().unwrap_or_else(PoisonError::into_inner);
+        let subscribers = self.subscribers.lock();
         for subscriber in subscribers.iter() {
             subscriber.missed.store(true, Ordering::Release);
             // Wake the subscriber. If its queue is full, it wakes anyway.

@@ -3,7 +3,6 @@
 //! The raise is an ordinary Raft entry, so each replica applies the entries before it by the old
 //! rules. Every peer may propose it, so the leader need not be upgraded first.
 
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use node_runtime::env::Env;
@@ -43,8 +42,7 @@ impl<E: Env> Meta<E> {
         let mut old_level = None;
         while self.has_local_level(self.floor()).await != Ok(true) {
             if let Err(fault) = self.raise_if_below(&mut old_level).await {
-                let mut obstacle =
-                    self.floor_obstacle().lock().unwrap_or_else(PoisonError::into_inner);
+                let mut obstacle = self.floor_obstacle().lock();
                 if old_level.is_some() && obstacle.as_ref() != Some(&fault.detail) {
                     warn!(err = %fault, "cannot raise the feature level yet, so this peer accepts no writes");
                 }
@@ -116,7 +114,7 @@ impl<E: Env> Meta<E> {
         while !self.has_local_level(level).await? {
             let time_left = end.since(self.env().now());
             if self.env().within(time_left, changes.next()).await.flatten().is_none() {
-                let obstacle = self.floor_obstacle().lock().unwrap_or_else(PoisonError::into_inner);
+                let obstacle = self.floor_obstacle().lock();
                 let why = obstacle.as_deref().unwrap_or("it has not caught up with the leader");
                 let detail = format!(
                     "nothing was changed, because this peer is below feature level {level}: {why}"

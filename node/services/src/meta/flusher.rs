@@ -5,11 +5,12 @@
 //! the error, nothing more is written and the peer stops.
 
 use std::io;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use node_runtime::env::{Batch, Change, Disk, DiskError, Durability, Env};
 use openraft::storage::IOFlushed;
+use parking_lot::Mutex;
 use protocol_base::{Fault, Kind};
 use tokio::sync::{mpsc, oneshot};
 use tracing::warn;
@@ -148,7 +149,7 @@ impl Flusher {
 
     /// Adds `change` to the next write, replacing any earlier hint. It may never be written.
     pub(super) fn hint(&self, change: Change) {
-        *self.hint.lock().unwrap_or_else(PoisonError::into_inner) = Some(change);
+        *self.hint.lock() = Some(change);
     }
 }
 
@@ -173,7 +174,7 @@ async fn run<E: Env>(
         for job in &mut group {
             batch.changes.append(&mut job.changes);
         }
-        batch.changes.extend(hint.lock().unwrap_or_else(PoisonError::into_inner).take());
+        batch.changes.extend(hint.lock().take());
         let durability = if synced { Durability::Synced } else { Durability::Buffered };
         let started = env.now();
         let outcome = stall_timer.time(&env, write_retrying_if_full(&env, batch, durability)).await;

@@ -88,7 +88,7 @@ struct Inner<E: Env> {
     /// The highest feature level that the local state was seen to have.
     highest_level_seen: AtomicU32,
     /// What last kept this peer from reaching the floor.
-    floor_obstacle: std::sync::Mutex<Option<String>>,
+    floor_obstacle: parking_lot::Mutex<Option<String>>,
     /// Held while founding, which raises the level itself.
     founding: Mutex<()>,
     /// Identifies this process's monotonic clock. The Raft id and term cannot: a proposal that is
@@ -485,7 +485,7 @@ impl<E: Env> Meta<E> {
         &self.inner.highest_level_seen
     }
 
-    pub(super) fn floor_obstacle(&self) -> &std::sync::Mutex<Option<String>> {
+    pub(super) fn floor_obstacle(&self) -> &parking_lot::Mutex<Option<String>> {
         &self.inner.floor_obstacle
     }
 

@@ -12,12 +12,13 @@ use std::collections::VecDeque;
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use node_runtime::env::{Change, Database, Disk, DiskError, Env, Map};
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::{LogIdOptionExt, OptionalSend};
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::fault_injection::{Bug, Bugs};
 use protocol_metadata::raft::{self, Ballot, Record, decode, encode};
 use tokio::sync::oneshot;
@@ -232,8 +233,7 @@ impl<E: Env> Log<E> {
     }
 
     fn lock(&self) -> MutexGuard<'_, LogContents> {
-        // A panic under this lock stops the peer, so poisoning can be ignored.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     pub(super) const fn bugs(&self) -> Bugs {
@@ -355,7 +355,7 @@ impl<E: Env> Log<E> {
 
     fn note_flushed(&self, until: u64) -> impl FnOnce() + Send + 'static {
         let state = Arc::clone(&self.state);
-        move || state.lock().unwrap_or_else(PoisonError::into_inner).flushed(until)
+        move || state.lock().flushed(until)
     }
 }
 

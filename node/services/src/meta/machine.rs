@@ -9,8 +9,8 @@
 
 use std::fmt;
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
@@ -19,6 +19,7 @@ use openraft::OptionalSend;
 use openraft::storage::{
     ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine, SnapshotMeta,
 };
+use parking_lot::{Mutex, MutexGuard};
 use protocol_metadata::metadata::accounts::LoginOp;
 use protocol_metadata::metadata::accounts::oidc::OidcOp;
 use protocol_metadata::metadata::{
@@ -195,7 +196,7 @@ impl<E: Env> Machine<E> {
     }
 
     fn progress(&self) -> MutexGuard<'_, Progress> {
-        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+        self.progress.lock()
     }
 
     /// Applies consecutive entries and sends the results to their responders.

@@ -4,9 +4,10 @@
 //! timeout, every round is abandoned before it ends. A peer measures its own disk, and backs off
 //! after failed rounds because it cannot measure those of the other voters.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::timeouts::TimeoutPreset;
 use protocol_metadata::raft::Ballot;
 use tracing::{info, warn};
@@ -54,7 +55,7 @@ fn slowdown(delay: Duration) -> u32 {
 
 impl Pace {
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     pub(super) fn record_sync(&self, took: Duration) {

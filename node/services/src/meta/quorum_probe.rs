@@ -3,10 +3,10 @@
 //! A check returns at once from what is known, and starts a read index probe in the background. No
 //! probe starts unless a check asks for one.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use node_runtime::env::Env;
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::Instant;
 use protocol_metadata::raft::{NoQuorum, QuorumContact};
 
@@ -35,7 +35,7 @@ struct ProbeState {
 
 impl QuorumProbe {
     fn lock(&self) -> MutexGuard<'_, ProbeState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

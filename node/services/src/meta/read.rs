@@ -8,13 +8,14 @@
 
 use std::any::Any;
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
 use node_runtime::env::{Database, Disk, DiskError, Env};
 use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::{ReadPolicy, ServerState};
+use parking_lot::Mutex;
 use protocol_base::fault_injection::Bug;
 use protocol_base::{Fault, Instant, Kind, PeerId};
 use protocol_metadata::metadata::{Source, SourceError};
@@ -73,8 +74,8 @@ struct ReadIndexQueue {
 }
 
 impl ReadIndexes {
-    fn lock(&self) -> std::sync::MutexGuard<'_, ReadIndexQueue> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> parking_lot::MutexGuard<'_, ReadIndexQueue> {
+        self.state.lock()
     }
 }
 

@@ -3,9 +3,10 @@
 //! openraft purges the log during a snapshot transfer. Under steady writes, the follower would then
 //! need another snapshot as soon as it has installed one.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use node_runtime::env::{Disk, Env};
+use parking_lot::{Mutex, MutexGuard};
 use protocol_metadata::raft::CatchUp;
 
 use super::handle::Meta;
@@ -25,7 +26,7 @@ impl LogRetention {
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, CatchUp> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Returns whether to compact the log at index `applied`, and records the decision.

@@ -14,7 +14,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -22,6 +22,7 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use node_runtime::env::{Batch, Database, Disk, DiskError, Durability, Env, Map};
 use openraft::async_runtime::watch::WatchReceiver;
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::limits::META_MARKS_MAX;
 use protocol_base::timeouts::TimeoutPreset;
 use protocol_base::{Fault, Instant, Kind, PeerId};
@@ -162,8 +163,7 @@ impl<E: Env> RollbackCheck<E> {
     }
 
     fn lock(&self) -> MutexGuard<'_, MarkerState> {
-        // A panic under this lock stops the peer, so poisoning can be ignored.
-        self.inner.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.state.lock()
     }
 
     pub(super) fn is_participating(&self) -> bool {

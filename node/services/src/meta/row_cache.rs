@@ -8,11 +8,11 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use lru::LruCache;
 use node_runtime::env::{DiskError, MapReader};
+use parking_lot::{Mutex, MutexGuard};
 use protocol_metadata::metadata::{Source, SourceError};
 
 use super::machine::Changes;
@@ -146,7 +146,7 @@ impl RowCache {
     }
 
     fn lock(&self) -> MutexGuard<'_, CacheState> {
-        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+        self.cache.lock()
     }
 }
 

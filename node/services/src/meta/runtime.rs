@@ -9,13 +9,14 @@ use std::future::Future;
 use std::io;
 use std::ops::{Add, AddAssign, Sub, SubAssign};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use node_runtime::env::Env;
 use openraft::OptionalSend;
 use openraft::async_runtime::AsyncRuntime;
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::timeouts::TimeoutPreset;
 use protocol_base::{Instant, Prng};
 use rand_core::TryRng;
@@ -62,7 +63,7 @@ struct EnvHost<E> {
 
 impl<E> EnvHost<E> {
     fn clock(&self) -> MutexGuard<'_, RaftClock> {
-        self.clock.lock().unwrap_or_else(PoisonError::into_inner)
+        self.clock.lock()
     }
 }
 
@@ -87,7 +88,7 @@ impl<E: Env> Host for EnvHost<E> {
     }
 
     fn next_u64(&self) -> u64 {
-        self.rng.lock().unwrap_or_else(PoisonError::into_inner).next_u64()
+        self.rng.lock().next_u64()
     }
 
     fn set_preset(&self, preset: TimeoutPreset) {

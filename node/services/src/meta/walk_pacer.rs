@@ -3,10 +3,11 @@
 //! A [`ScanPacer`] gives each walk its rests. After a restart many walks run at once, so their rests are taken one after
 //! another instead of side by side. Together they then work at most a third of the time.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use node_runtime::env::Env;
+use parking_lot::Mutex;
 use protocol_base::Instant;
 use protocol_base::pacing::ScanPacer;
 
@@ -21,7 +22,7 @@ pub(crate) struct RestQueue(Arc<Mutex<Instant>>);
 impl RestQueue {
     /// Appends a rest, and returns when it ends.
     fn push(&self, now: Instant, rest: Duration) -> Instant {
-        let mut end = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut end = self.0.lock();
         *end = now.max(*end).after(rest).min(now.after(BACKLOG_MAX));
         *end
     }

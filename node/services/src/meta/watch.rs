@@ -6,12 +6,13 @@
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::ops::Deref;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
 use std::task::{Context, Poll, Waker};
 
 use openraft::async_runtime::watch::{RecvError, SendError, Watch, WatchReceiver, WatchSender};
 use openraft::{OptionalSend, OptionalSync};
+use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard};
 
 /// The watch channel implementation for openraft.
 #[derive(Clone, Copy, Debug)]
@@ -40,11 +41,11 @@ struct Waiters {
 
 impl<T> WatchShared<T> {
     fn read(&self) -> RwLockReadGuard<'_, Versioned<T>> {
-        self.value.read().unwrap_or_else(PoisonError::into_inner)
+        self.value.read()
     }
 
     fn waiters(&self) -> MutexGuard<'_, Waiters> {
-        self.waiters.lock().unwrap_or_else(PoisonError::into_inner)
+        self.waiters.lock()
     }
 
     fn wake_all(&self) {
@@ -93,7 +94,7 @@ impl<T> FairSender<T> {
     /// Updates the value, and wakes the receivers if `modify` returns `true`.
     pub(super) fn modify(&self, modify: impl FnOnce(&mut T) -> bool) -> bool {
         let changed = {
-            let mut slot = self.0.value.write().unwrap_or_else(PoisonError::into_inner);
+            let mut slot = self.0.value.write();
             let changed = modify(&mut slot.value);
             slot.version += u64::from(changed);
             changed
@@ -221,7 +222,7 @@ impl<T: OptionalSend + OptionalSync> WatchReceiver<FairWatch, T> for FairReceive
     }
 
     fn borrow_and_update(&mut self) -> FairRef<'_, T> {
-        let guard = self.shared.value.read().unwrap_or_else(PoisonError::into_inner);
+        let guard = self.shared.value.read();
         self.seen = guard.version;
         FairRef(guard)
     }

@@ -1,10 +1,11 @@
 //! [`Peers`], the handle for reading and updating the peer table.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use node_runtime::env::{Env, NetEvent};
 use node_runtime::rpc::Rpc;
+use parking_lot::RwLock;
 use protocol_base::membership::Counters;
 use protocol_base::topology::{ReplicaCount, Zone};
 use protocol_base::wire::Notice;
@@ -87,7 +88,7 @@ impl Peers {
     /// Returns the current view. Cost: one `Arc` clone.
     #[must_use]
     pub fn view(&self) -> Arc<View> {
-        Arc::clone(&self.view.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.view.read())
     }
 
     /// Applies the committed members and topologies, and waits until [`Self::view`] reflects them.

@@ -4,8 +4,9 @@
 //! for example when a peer restarts or rejoins. All peers of a simulation share one cache.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use protocol_base::limits::CODINGS_MAX;
 use protocol_base::placement::Placement;
 use protocol_base::topology::Topology;
@@ -45,14 +46,14 @@ impl Placements {
             return known;
         }
         let placement = Arc::new(Placement::new(topology));
-        let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut latest = self.latest.lock();
         latest.push_front(Arc::clone(&placement));
         latest.truncate(self.capacity);
         placement
     }
 
     fn find(&self, topology: &Topology) -> Option<Arc<Placement>> {
-        let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut latest = self.latest.lock();
         let at = latest.iter().position(|known| known.topology() == topology)?;
         let known = latest.remove(at)?;
         latest.push_front(Arc::clone(&known));

@@ -1,7 +1,8 @@
 //! Serves the requests that a member's monitor answers: for statistics, and for a test alert.
 
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
+use parking_lot::Mutex;
 use protocol_api::{PeerDetails, PeerReport};
 use protocol_base::{Fault, Kind};
 use tokio::sync::{mpsc, oneshot};
@@ -28,13 +29,13 @@ pub struct StatsSource {
 impl StatsSource {
     /// Changes what this peer reports about itself. Each field has one task that sets it.
     pub fn update_details(&self, change: impl FnOnce(&mut PeerDetails)) {
-        change(&mut self.details.lock().unwrap_or_else(PoisonError::into_inner));
+        change(&mut self.details.lock());
     }
 
     /// Returns what this peer reports about itself.
     #[must_use]
     pub fn details(&self) -> PeerDetails {
-        self.details.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.details.lock().clone()
     }
 
     /// Returns the stream of requests, to the first caller only.

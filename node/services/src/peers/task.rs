@@ -1,11 +1,12 @@
 //! The task that drives the membership state machine, publishes views and saves peer addresses.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use node_runtime::env::{Batch, Disk, Durability, Env, Map, Net, NetEvent};
 use node_runtime::rpc::Rpc;
+use parking_lot::RwLock;
 use protocol_base::membership::{Config, Counters, Input, Liveness, Membership, Output};
 use protocol_base::topology::Topology;
 use protocol_base::wire::{Class, Frame, GossipEntry, GossipState, Message, Notice};
@@ -184,7 +185,7 @@ impl<E: Env> Task<E> {
             self.topologies.clone(),
         )
         .await;
-        let before = Arc::clone(&self.view.read().unwrap_or_else(PoisonError::into_inner));
+        let before = Arc::clone(&self.view.read());
         if before.placement().topology() != view.placement().topology() {
             info!(
                 epoch = view.placement().topology().epoch().0,
@@ -240,14 +241,14 @@ impl<E: Env> Task<E> {
 
     /// Publishes the current table with the existing placements.
     fn refresh(&self) {
-        let before = Arc::clone(&self.view.read().unwrap_or_else(PoisonError::into_inner));
+        let before = Arc::clone(&self.view.read());
         self.publish(before.with_peers(&self.membership, self.disconnected.clone()));
     }
 
     fn publish(&self, view: View) {
         let view = Arc::new(view.with_excused(Arc::clone(&self.excused)));
         let before = {
-            let mut slot = self.view.write().unwrap_or_else(PoisonError::into_inner);
+            let mut slot = self.view.write();
             std::mem::replace(&mut *slot, Arc::clone(&view))
         };
         for (peer, info) in view.peers() {

@@ -5,9 +5,9 @@
 //! it is acknowledged. It is not stored: its consumers begin with a full scan.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use node_runtime::env::{Batch, Change, Env, Map};
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::limits::{GC_PENDING_MAX, PARTITIONS};
 use protocol_base::placement::Partition;
 use protocol_base::{OwnerId, index};
@@ -71,7 +71,7 @@ impl ChangeTracker {
     }
 
     fn lock(&self) -> MutexGuard<'_, Tracked> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     pub(super) fn record(&self, changes: BatchChanges) {

@@ -3,9 +3,9 @@
 //! The counts are in memory. The daemon saves them outside the index, because corruption causes that to be rebuilt.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{MutexGuard, PoisonError};
 
 use node_runtime::env::Env;
+use parking_lot::MutexGuard;
 use protocol_api::DiskErrors;
 use protocol_base::index::{BlockEntry, BlockLocation, block_key};
 use protocol_base::{Cid, Fault, Kind};
@@ -69,7 +69,7 @@ impl ErrorLedger {
 
 impl<E: Env> Shared<E> {
     pub(super) fn error_ledger(&self) -> MutexGuard<'_, ErrorLedger> {
-        self.errors.lock().unwrap_or_else(PoisonError::into_inner)
+        self.errors.lock()
     }
 
     /// Returns the errors of the data directory, unless it is a volume and so has them in its report.

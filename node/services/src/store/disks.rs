@@ -1,7 +1,7 @@
 //! Reports on the store's volumes, and lists the blocks of absent ones for refilling.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -68,7 +68,7 @@ impl<E: Env> Shared<E> {
     }
 
     fn figures(&self) -> Figures {
-        self.figures.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.figures.lock().clone()
     }
 }
 

@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use lru::LruCache;
 use node_runtime::env::{Disk, DiskError, Durability, Env, Map, Opaque};
+use parking_lot::Mutex;
 use protocol_base::index;
 use protocol_base::limits::{
     BLOCK_BYTES_MAX, HAS_CIDS_MAX, STORE_FILES_OPEN_MAX, STORE_OWNERS_MAX, STORE_QUEUE_BYTES_MAX,
@@ -338,8 +339,7 @@ impl<E: Env> Store<E> {
     /// Takes the receiver of corrupt block reports from all readers. Later calls return `None`.
     #[must_use]
     pub fn take_corrupt(&self) -> Option<mpsc::Receiver<Cid>> {
-        // The receiver stays valid even if the lock is poisoned.
-        self.shared.corrupt.lock().unwrap_or_else(std::sync::PoisonError::into_inner).take()
+        self.shared.corrupt.lock().take()
     }
 
     /// Returns the number of corrupt blocks found since startup.

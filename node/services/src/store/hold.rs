@@ -3,10 +3,10 @@
 //! The owners of such files look dead, and after a rollback new uploads reuse their ids.
 
 use std::collections::BTreeSet;
-use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
 
 use node_runtime::env::Env;
+use parking_lot::MutexGuard;
 
 use super::handle::Store;
 
@@ -42,6 +42,6 @@ impl<E: Env> Store<E> {
     }
 
     fn held_volumes(&self) -> MutexGuard<'_, BTreeSet<usize>> {
-        self.shared.held_volumes.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shared.held_volumes.lock()
     }
 }

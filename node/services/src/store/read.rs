@@ -307,15 +307,14 @@ impl<E: Env> Shared<E> {
         Ok(file)
     }
 
-    pub(super) fn recent(&self) -> std::sync::MutexGuard<'_, RecentBlocks> {
-        self.recent.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+    pub(super) fn recent(&self) -> parking_lot::MutexGuard<'_, RecentBlocks> {
+        self.recent.lock()
     }
 
     /// Locks the cache of open segment files. Hold the guard only briefly.
     pub(super) fn open_files(
         &self,
-    ) -> std::sync::MutexGuard<'_, lru::LruCache<u32, <E::Disk as Disk>::File>> {
-        // The cache holds only handles, so it stays valid even if the lock is poisoned.
-        self.files.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+    ) -> parking_lot::MutexGuard<'_, lru::LruCache<u32, <E::Disk as Disk>::File>> {
+        self.files.lock()
     }
 }

@@ -4,7 +4,6 @@
 //! row keeps its location, and its bytes stay live. The suspicion ends when a read matches the CID, when a put
 //! replaces the block, or when its last reference is removed.
 
-use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -147,7 +146,7 @@ impl<E: Env> Store<E> {
             return Ok(false);
         }
         let env = &self.shared.env;
-        let paid_at = || self.shared.retries_paid_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let paid_at = || self.shared.retries_paid_at.lock();
         let mut is_any_intact = false;
         for &cid in cids {
             let started = env.now();

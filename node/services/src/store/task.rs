@@ -4,7 +4,6 @@
 //! steps between them. It owns the segment table and the active segment. After a fatal error it
 //! does not touch the disk again.
 
-use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 
 use node_runtime::env::{Batch, Disk, DiskError, Durability, Env, Map, Opaque};
@@ -291,7 +290,7 @@ impl<E: Env> Writer<E> {
     pub(super) fn publish_usage(&self) {
         let used = self.table.used_bytes();
         let blocks = self.table.totals.blocks.saturating_sub(self.table.absent_blocks);
-        *self.shared.figures.lock().unwrap_or_else(PoisonError::into_inner) = self.table.figures();
+        *self.shared.figures.lock() = self.table.figures();
         self.shared.used_bytes.store(used, Ordering::Relaxed);
         self.shared.blocks.store(blocks, Ordering::Relaxed);
         self.shared.metrics.used_bytes.set(i64::try_from(used).unwrap_or(i64::MAX));

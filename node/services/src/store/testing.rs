@@ -3,9 +3,10 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use bytes::Bytes;
 use node_fakes::file::FileContent;
 use node_fakes::maps::{Maps, limit_page};
@@ -42,18 +43,18 @@ impl<D: Disk> TestEnv<D> {
     }
 
     pub(crate) fn advance(&self, by: Duration) {
-        let mut now = self.now.lock().unwrap();
+        let mut now = self.now.lock();
         *now = now.after(by);
     }
 
     /// Returns the calls of [`Env::compute`] since the last call of this method.
     pub(crate) fn take_computations(&self) -> usize {
-        std::mem::take(&mut *self.computations.lock().unwrap())
+        std::mem::take(&mut *self.computations.lock())
     }
 
     /// Aborts all tasks, as a process kill would.
     pub(crate) async fn kill(&self) {
-        let tasks = std::mem::take(&mut *self.tasks.lock().unwrap());
+        let tasks = std::mem::take(&mut *self.tasks.lock());
         for task in tasks {
             task.abort();
             task.await.ok();
@@ -66,7 +67,7 @@ impl<D: Disk> Env for TestEnv<D> {
     type Disk = D;
 
     fn now(&self) -> Instant {
-        *self.now.lock().unwrap()
+        *self.now.lock()
     }
 
     fn wall(&self) -> WallTime {
@@ -88,11 +89,11 @@ impl<D: Disk> Env for TestEnv<D> {
     fn spawn(&self, _name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         #[expect(clippy::disallowed_methods, reason = "the test environment spawns real tasks")]
         let task = tokio::spawn(task);
-        self.tasks.lock().unwrap().push(task);
+        self.tasks.lock().push(task);
     }
 
     async fn compute<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
-        *self.computations.lock().unwrap() += 1;
+        *self.computations.lock() += 1;
         work()
     }
 
@@ -282,7 +283,7 @@ impl MemoryDisk {
     }
 
     fn lock(&self) -> MutexGuard<'_, DiskState> {
-        self.state.lock().unwrap()
+        self.state.lock()
     }
 
     /// Simulates a power cut that keeps a random part of the unsynced data.

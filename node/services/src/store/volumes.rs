@@ -5,10 +5,11 @@
 //! whether a block is held must consult [`AbsentSegments`].
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use node_runtime::env::{DiskError, Env, Map, MapReader, Volume};
+use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use protocol_base::index::BlockLocation;
 
 use super::handle::Shared;
@@ -110,11 +111,11 @@ impl Volumes {
     }
 
     fn read(&self) -> RwLockReadGuard<'_, VolumesState> {
-        self.state.read().unwrap_or_else(PoisonError::into_inner)
+        self.state.read()
     }
 
     fn write(&self) -> RwLockWriteGuard<'_, VolumesState> {
-        self.state.write().unwrap_or_else(PoisonError::into_inner)
+        self.state.write()
     }
 
     pub(super) fn are_several(&self) -> bool {

@@ -10,13 +10,13 @@ mod output;
 mod sources;
 
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 use std::thread;
 
 use anyhow::{anyhow, ensure};
 use node_api::config::Config;
 use node_drivers::disk::OfflineDatabase;
 use node_runtime::env::Map;
+use parking_lot::Mutex;
 use protocol_api::doctor::text::shell_word;
 
 use self::blocks::Blocks;
@@ -52,7 +52,7 @@ pub(crate) fn run(config: &Config, request: &Request) -> anyhow::Result<()> {
     let blocks = Blocks::scan(&sources, locations)?;
 
     let entries = Mutex::new(names.entries());
-    let next = || entries.lock().unwrap_or_else(PoisonError::into_inner).next();
+    let next = || entries.lock().next();
     let work = |worker| {
         let mut exporter = Exporter::new(&blocks, &output, worker);
         while let Some(entry) = next()? {

@@ -8,9 +8,9 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, ensure};
+use parking_lot::Mutex;
 use rustix::fs::{AtFlags, CWD, Mode, OFlags};
 use rustix::io::Errno;
 use tracing::warn;
@@ -93,7 +93,7 @@ impl Output {
         check(name)?;
         let (parent, last) = name.rsplit_once('/').ok_or(io::ErrorKind::InvalidFilename)?;
         let parent = self.directory(parent)?;
-        let _naming = self.naming.lock().unwrap_or_else(PoisonError::into_inner);
+        let _naming = self.naming.lock();
         match rustix::fs::statat(&parent, last, AtFlags::SYMLINK_NOFOLLOW) {
             Err(Errno::NOENT) => Ok(rustix::fs::renameat(CWD, staged, &parent, last)?),
             Err(error) => Err(error.into()),

@@ -6,10 +6,11 @@
 
 use core::fmt;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
 
 use bytes::{Bytes, BytesMut};
+use parking_lot::RwLock;
 
 use super::{DataKey, DerivedKey, TAG_BYTES};
 use crate::Cid;
@@ -126,11 +127,11 @@ impl Cipher {
 
     fn key_of(&self, number: u128) -> Arc<DerivedKey> {
         let id = number >> MESSAGES_PER_KEY_BITS;
-        if let Some(key) = self.0.keys.read().unwrap_or_else(PoisonError::into_inner).get(&id) {
+        if let Some(key) = self.0.keys.read().get(&id) {
             return Arc::clone(key);
         }
         let key = Arc::new(DerivedKey::new(&self.0.data_key.0, &id.to_be_bytes(), PURPOSE));
-        let mut keys = self.0.keys.write().unwrap_or_else(PoisonError::into_inner);
+        let mut keys = self.0.keys.write();
         if keys.len() >= CACHED_KEYS_MAX {
             keys.pop_first();
         }

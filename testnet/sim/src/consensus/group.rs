@@ -1,12 +1,13 @@
 //! A simulated Raft group: its machines, and how peers start, found the cluster and join it.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use node_runtime::env::{Env as _, Membership, Net as _, NetEvent};
 use node_runtime::rpc::{Handler, Rpc, RpcMetrics, dispatch};
 use node_services::meta::{Freshness, Meta, MetaSettings, Observer};
+use parking_lot::Mutex;
 use protocol_base::fault_injection::{Bug, Bugs};
 use protocol_base::topology::{ReplicaCount, Zone};
 use protocol_base::wire::{Class, Reply, Request};
@@ -18,7 +19,6 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::history::{History, INITIAL};
 use super::plan::Plan;
-use crate::lock::lock;
 use crate::properties::Property;
 use crate::{CrashKind, Machine, SimEnv, World};
 
@@ -57,11 +57,11 @@ pub struct Group {
 
 impl Host {
     pub fn meta(&self) -> Option<Meta<SimEnv>> {
-        lock(&self.meta).clone()
+        self.meta.lock().clone()
     }
 
     pub fn is_retired(&self) -> bool {
-        *lock(&self.retired)
+        *self.retired.lock()
     }
 
     /// Returns whether the peer is stopped and can be restarted.
@@ -71,9 +71,9 @@ impl Host {
 
     /// Crashes the process, if it is running.
     pub fn crash(&self, loss: CrashKind) {
-        *lock(&self.meta) = None;
+        *self.meta.lock() = None;
         if loss == CrashKind::Disk {
-            *lock(&self.retired) = true;
+            *self.retired.lock() = true;
         }
         self.machine.crash(loss);
     }
@@ -113,7 +113,7 @@ impl Group {
     }
 
     pub fn add(&self) -> Arc<Host> {
-        let mut hosts = lock(&self.hosts);
+        let mut hosts = self.hosts.lock();
         let number = hosts.len();
         let machine = Machine::new(&self.world, u32::try_from(number).unwrap_or(u32::MAX));
         let host =
@@ -123,7 +123,7 @@ impl Group {
     }
 
     pub fn hosts(&self) -> Vec<Arc<Host>> {
-        lock(&self.hosts).clone()
+        self.hosts.lock().clone()
     }
 
     /// Returns the hosts that have not left permanently.
@@ -183,7 +183,7 @@ impl Group {
         env.spawn("net.events", watch_events(rpc, events));
         env.spawn("dial", self.clone().dial(env.clone(), host.machine.peer()));
         env.spawn("isolate", self.clone().isolate_new_leaders(meta.clone(), Arc::clone(&host)));
-        *lock(&host.meta) = Some(meta.clone());
+        *host.meta.lock() = Some(meta.clone());
         let reason = meta.failed().await;
         self.history
             .record_violation(Property::Heals, format!("n{} stopped: {reason}", host.number));
@@ -202,7 +202,7 @@ impl Group {
                 continue;
             }
             last_led_term = status.term;
-            let is_fault_phase = *lock(&self.is_fault_phase);
+            let is_fault_phase = *self.is_fault_phase.lock();
             if !self.plan.isolates_new_leaders || !is_fault_phase || !prng.chance(1, 2) {
                 continue;
             }

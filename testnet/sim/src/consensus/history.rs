@@ -4,13 +4,13 @@
 //! must return a value at least as recent as every write and read that completed before it began.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use node_services::meta::Observed;
+use parking_lot::Mutex;
 use protocol_metadata::metadata::Op;
 use sha2::{Digest, Sha256};
 
-use crate::lock::lock;
 use crate::properties::{Property, Violation};
 use crate::world::World;
 
@@ -55,7 +55,7 @@ impl History {
     pub(super) fn record_violation(&self, property: Property, detail: String) {
         self.world.record(format_args!("violation {detail}"), &[]);
         let at_millis = self.world.clock().nanos() / 1_000_000;
-        lock(&self.shared).violations.push(Violation { property, at_millis, detail });
+        self.shared.lock().violations.push(Violation { property, at_millis, detail });
     }
 
     /// Records an entry that a peer applied, or a snapshot that it installed.
@@ -64,7 +64,7 @@ impl History {
             Observed::Applied { index, bytes, op } => {
                 self.world.record(format_args!("applied {peer} {index}"), &[bytes]);
                 let digest: [u8; 32] = Sha256::digest(bytes).into();
-                let mut shared = lock(&self.shared);
+                let mut shared = self.shared.lock();
                 let first = *shared.log.entry(index).or_insert(digest);
                 shared.counts.entries = shared.log.len() as u64;
                 if let Some(Op::SetCluster { grace_ms: Some(value), .. }) = op {
@@ -79,21 +79,21 @@ impl History {
             }
             Observed::Installed { applied } => {
                 self.world.record(format_args!("installed {peer} {applied}"), &[]);
-                lock(&self.shared).counts.snapshots += 1;
+                self.shared.lock().counts.snapshots += 1;
             }
         }
     }
 
     /// Returns the lowest log index that a request starting now must observe.
     pub(super) fn floor(&self) -> u64 {
-        lock(&self.shared).floor
+        self.shared.lock().floor
     }
 
     /// Checks an acknowledged write. `floor` is the value of [`Self::floor`] when it began.
     pub(super) fn check_write(&self, value: u64, floor: u64) {
         self.world.record(format_args!("written {value}"), &[]);
         let violation = {
-            let mut shared = lock(&self.shared);
+            let mut shared = self.shared.lock();
             shared.counts.writes.0 += 1;
             match shared.values.get(&value).copied() {
                 None => Some(format!("write of {value} was acknowledged but never applied")),
@@ -113,7 +113,7 @@ impl History {
     pub(super) fn check_read(&self, value: u64, floor: u64) {
         self.world.record(format_args!("read {value}"), &[]);
         let violation = {
-            let mut shared = lock(&self.shared);
+            let mut shared = self.shared.lock();
             shared.counts.reads.0 += 1;
             let index = shared.values.get(&value).copied();
             let index = index.or((value == INITIAL).then_some(0));
@@ -133,18 +133,18 @@ impl History {
 
     /// Counts a write whose outcome is unknown.
     pub(super) fn write_failed(&self) {
-        lock(&self.shared).counts.writes.1 += 1;
+        self.shared.lock().counts.writes.1 += 1;
     }
 
     pub(super) fn read_failed(&self) {
-        lock(&self.shared).counts.reads.1 += 1;
+        self.shared.lock().counts.reads.1 += 1;
     }
 
     pub(super) fn counts(&self) -> Counts {
-        lock(&self.shared).counts
+        self.shared.lock().counts
     }
 
     pub fn violations(&self) -> Vec<Violation> {
-        lock(&self.shared).violations.clone()
+        self.shared.lock().violations.clone()
     }
 }

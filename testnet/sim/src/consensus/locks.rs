@@ -5,15 +5,15 @@
 //! later holder must get a higher token.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use protocol_base::Prng;
 use protocol_metadata::metadata::{Actor, LockName, Op, Outcome};
 
 use super::group::{Group, Host, run_on};
 use super::nanos;
-use crate::lock::lock;
 use crate::properties::Property;
 
 /// Number of locks. It is small, so that clients contend.
@@ -42,7 +42,7 @@ impl Grants {
         client: u64,
         grant: Grant,
     ) -> Option<String> {
-        let mut grants = lock(&self.0);
+        let mut grants = self.0.lock();
         let others =
             grants.iter().filter(|((at, holder), _)| *at == lock_number && *holder != client);
         // A lease that expired before the response arrived cannot conflict.
@@ -66,7 +66,7 @@ impl Grants {
 
     /// Records that a client has stopped using a lock.
     fn record_release(&self, lock_number: u64, client: u64) {
-        if let Some(grant) = lock(&self.0).get_mut(&(lock_number, client)) {
+        if let Some(grant) = self.0.lock().get_mut(&(lock_number, client)) {
             grant.until = 0;
         }
     }

@@ -14,7 +14,6 @@ pub mod plan;
 
 use std::time::Duration;
 
-use super::lock::lock;
 use super::properties::{Property, Violation};
 use super::world::{self, World};
 use crate::rng::nanos;
@@ -99,9 +98,9 @@ async fn simulate(world: World, seed: u64, options: &Options) -> Outcome {
     for number in 0..plan.lock_clients {
         world.spawn(locks::run_client(group.clone(), number, grants.clone(), prng.fork(), until));
     }
-    *lock(&group.is_fault_phase) = true;
+    *group.is_fault_phase.lock() = true;
     let faults = nemesis::run(group.clone(), prng.fork(), until, seed.is_multiple_of(3)).await;
-    *lock(&group.is_fault_phase) = false;
+    *group.is_fault_phase.lock() = false;
     final_checks::run(&group, prng).await;
 
     for failure in world.failures() {

@@ -3,11 +3,12 @@
 //! A device outlives the processes that use it.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use node_runtime::env::{Batch, Database, DiskError, Durability, Map, Space};
+use parking_lot::Mutex;
 use protocol_base::index::{self, BlockLocation, TOTALS_KEY, Totals, footprint, small_checksum};
 use protocol_base::{OwnerId, Prng};
 use tokio::sync::oneshot;
@@ -18,7 +19,6 @@ use super::maps::Maps;
 use super::outage::Outage;
 use super::spindle::Spindle;
 use super::volumes::SimVolume;
-use crate::lock::lock;
 use crate::rng::SharedRng;
 
 /// Default capacity of a device.
@@ -155,7 +155,7 @@ impl State {
 
     /// Returns the free and total space.
     pub(super) fn space(&self) -> Space {
-        let in_files: u64 = self.files.values().map(|file| lock(file).len()).sum();
+        let in_files: u64 = self.files.values().map(|file| file.lock().len()).sum();
         let used = in_files + self.blocks.maps.bytes() + self.metadata.maps.bytes();
         Space {
             free_bytes: self.capacity_bytes.saturating_sub(used),
@@ -190,7 +190,7 @@ impl Device {
 
     /// Changes how the device behaves from now on.
     pub fn set_profile(&self, profile: DiskProfile) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.profile = profile;
         state.fails_next_file_sync = false;
     }
@@ -198,23 +198,23 @@ impl Device {
     /// Makes the next sync of a file fail, unless [`Self::set_profile`] is called first. The
     /// databases sync far more often, so a random failure rarely hits a file.
     pub fn fail_next_file_sync(&self) {
-        lock(&self.state).fails_next_file_sync = true;
+        self.state.lock().fails_next_file_sync = true;
     }
 
     /// Sets the capacity. Stored data is kept even if it exceeds the new capacity.
     pub fn set_capacity(&self, bytes: u64) {
-        lock(&self.state).capacity_bytes = bytes;
+        self.state.lock().capacity_bytes = bytes;
     }
 
     /// Returns the free and total space.
     #[must_use]
     pub fn space(&self) -> Space {
-        lock(&self.state).space()
+        self.state.lock().space()
     }
 
     /// Simulates a power cut, which loses a random part of the unsynced data.
     pub fn cut_power(&self) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.detach();
         for which in Database::ALL {
             state.database_mut(which).maps.cut_power(&self.rng);
@@ -225,14 +225,14 @@ impl Device {
             }
         }
         for file in state.files.values() {
-            lock(file).cut_power(&self.rng);
+            file.lock().cut_power(&self.rng);
         }
     }
 
     /// Simulates a process crash. Unsynced writes survive in the page cache, and the databases
     /// recover them from their logs.
     pub fn kill_process(&self) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.detach();
         for which in Database::ALL {
             state.database_mut(which).maps.recover();
@@ -241,27 +241,27 @@ impl Device {
 
     /// Erases the device.
     pub fn wipe(&self) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         *state = State::empty(state.profile, state.capacity_bytes);
     }
 
     /// Erases the Raft log, vote and state but keeps the data directory's identity. To other peers
     /// this looks like a daemon that reused its Raft ID.
     pub fn erase_raft_state(&self) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.detach();
         state.metadata.maps.keep_only(Map::RaftState, &[b"home", b"identity"]);
     }
 
     /// Empties the metadata database, as `--rejoin` and `shoald recover --from` do.
     pub fn discard_metadata(&self) {
-        lock(&self.state).metadata = SimDatabase::default();
+        self.state.lock().metadata = SimDatabase::default();
     }
 
     /// Replaces the block index as the real driver replaces a corrupt one. Only the small blocks are
     /// salvaged, under the placeholder owner. No process may be running.
     pub fn rebuild_index(&self) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let old = std::mem::take(&mut state.blocks);
         let (mut batch, mut totals) = (Batch::default(), Totals::default());
         let values = self.reading_cipher();
@@ -289,22 +289,22 @@ impl Device {
     /// Returns a backup of the metadata database, including the Raft log and vote.
     #[must_use]
     pub fn backup_metadata(&self) -> MetadataBackup {
-        MetadataBackup(lock(&self.state).metadata.maps.snapshot())
+        MetadataBackup(self.state.lock().metadata.maps.snapshot())
     }
 
     /// Replaces the metadata database with a backup. No process may be running.
     pub fn restore_metadata(&self, backup: &MetadataBackup) {
-        lock(&self.state).metadata.maps = backup.0.snapshot();
+        self.state.lock().metadata.maps = backup.0.snapshot();
     }
 
     /// Flips one synced bit in a random file. Returns its location, or `None` if the file has no
     /// synced bytes.
     pub fn corrupt_file(&self) -> Option<String> {
-        let state = lock(&self.state);
-        let total: u64 = state.files.values().map(|file| lock(file).len()).sum();
+        let state = self.state.lock();
+        let total: u64 = state.files.values().map(|file| file.lock().len()).sum();
         let mut at = self.rng.below(total);
         for (name, file) in &state.files {
-            let mut file = lock(file);
+            let mut file = file.lock();
             if at < file.len() {
                 let offset = file.corrupt(&self.rng)?;
                 return Some(format!("{name}:{offset}"));
@@ -316,7 +316,7 @@ impl Device {
 
     /// Corrupts one small block in the maps. Returns whether an intact block was hit.
     pub fn corrupt_small_block(&self) -> bool {
-        lock(&self.state).blocks.maps.corrupt(&self.rng)
+        self.state.lock().blocks.maps.corrupt(&self.rng)
     }
 
     /// Draws a latency from the range that `select` selects.
@@ -324,7 +324,7 @@ impl Device {
         &self,
         select: impl FnOnce(&DiskProfile) -> (Duration, Duration),
     ) -> Duration {
-        let profile = lock(&self.state).profile;
+        let profile = self.state.lock().profile;
         let (min, max) = select(&profile);
         self.rng.between(min, max) * profile.slowness
     }
@@ -332,7 +332,7 @@ impl Device {
     /// Draws whether a sync fails. A failure makes `volume`, or else the whole device, unusable
     /// until the process restarts.
     pub(super) fn sync_fails(&self, volume: Option<usize>, is_doomed: bool) -> bool {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let fails = is_doomed || self.rng.chance_ppm(state.profile.sync_failures);
         match volume {
             Some(volume) => state.volumes[volume].has_failed |= fails,

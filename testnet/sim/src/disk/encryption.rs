@@ -7,7 +7,6 @@ use protocol_base::sealing::{Cipher, DataKey};
 
 use super::device::Device;
 use super::maps::Maps;
-use crate::lock::lock;
 use crate::machine::fill;
 
 /// The data key of an encrypting machine, and the source of its processes' first message numbers.
@@ -25,12 +24,12 @@ impl Device {
         let (mut prng, mut key) = (Prng::new(seed), [0; 32]);
         fill(&mut prng, &mut key);
         let reader = Cipher::new(DataKey::from_bytes(key), [0; 16]);
-        *lock(&self.key) = Some(DeviceKey { reader, prng });
+        *self.key.lock() = Some(DeviceKey { reader, prng });
     }
 
     /// Returns the cipher of a new process.
     pub(super) fn start_cipher(&self) -> ValueCipher {
-        ValueCipher::new(lock(&self.key).as_mut().map(|DeviceKey { reader, prng }| {
+        ValueCipher::new(self.key.lock().as_mut().map(|DeviceKey { reader, prng }| {
             let mut first_number = [0; 16];
             fill(prng, &mut first_number);
             Cipher::new(reader.data_key().clone(), first_number)
@@ -39,7 +38,7 @@ impl Device {
 
     /// Returns a cipher that must only decrypt.
     pub(super) fn reading_cipher(&self) -> ValueCipher {
-        ValueCipher::new(lock(&self.key).as_ref().map(|key| key.reader.clone()))
+        ValueCipher::new(self.key.lock().as_ref().map(|key| key.reader.clone()))
     }
 }
 

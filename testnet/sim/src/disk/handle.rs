@@ -19,7 +19,6 @@ use super::encryption::{OpenedMaps, seal_batch};
 use super::maps::{Maps, batch_bytes, limit_page};
 use super::row_count::count_rows;
 use super::volumes::file_key;
-use crate::lock::lock;
 use crate::machine::SimProcess;
 
 /// A process's handle to its disk.
@@ -65,7 +64,7 @@ fn change_parts(change: &Change) -> [&[u8]; 3] {
 impl SimDisk {
     /// Returns the handle of `process` to `device`.
     pub(crate) fn new(device: Arc<Device>, process: Arc<SimProcess>) -> Self {
-        let configured: Arc<[usize]> = lock(&device.state).configured().into();
+        let configured: Arc<[usize]> = device.state.lock().configured().into();
         Self { values: device.start_cipher(), device, process, volume: configured[0], configured }
     }
 
@@ -77,7 +76,7 @@ impl SimDisk {
         if !self.process.is_running() {
             return Err(DiskError::Closed);
         }
-        if lock(&self.device.state).has_failed {
+        if self.device.state.lock().has_failed {
             return Err(failed("an earlier sync failed"));
         }
         Ok(())
@@ -85,21 +84,21 @@ impl SimDisk {
 
     fn check_volume(&self) -> Result<(), DiskError> {
         self.check()?;
-        let is_working = lock(&self.device.state).is_working(self.volume);
+        let is_working = self.device.state.lock().is_working(self.volume);
         if is_working { Ok(()) } else { Err(failed("the volume failed")) }
     }
 
     /// Fails the run if the daemon changes a volume that it knows to be read-only.
     fn assert_writable(&self) {
-        let is_read_only = lock(&self.device.state).volumes[self.volume].is_read_only;
+        let is_read_only = self.device.state.lock().volumes[self.volume].is_read_only;
         assert!(!is_read_only, "the read-only volume {} was changed", self.volume);
     }
 
     /// Like [`Self::delay_sync`] for a file. A failure spares the other volumes and the databases,
     /// if the volume is separate.
     async fn delay_file_sync(&self) -> Result<(), DiskError> {
-        let is_doomed = std::mem::take(&mut lock(&self.device.state).fails_next_file_sync);
-        let is_separate = lock(&self.device.state).are_volumes_separate();
+        let is_doomed = std::mem::take(&mut self.device.state.lock().fails_next_file_sync);
+        let is_separate = self.device.state.lock().are_volumes_separate();
         self.delay_sync(is_separate.then_some(self.volume), is_doomed).await?;
         self.check_volume()
     }
@@ -144,7 +143,7 @@ impl SimDisk {
     async fn write_log(self, which: Database) {
         loop {
             let group = {
-                let mut state = lock(&self.device.state);
+                let mut state = self.device.state.lock();
                 let database = state.database_mut(which);
                 let group = std::mem::take(&mut database.queue);
                 database.writing = !group.is_empty();
@@ -160,7 +159,7 @@ impl SimDisk {
                 outcome = self.delay_sync(None, false).await;
             }
             if outcome.is_ok() {
-                lock(&self.device.state).database_mut(which).maps.finish(synced);
+                self.device.state.lock().database_mut(which).maps.finish(synced);
             }
             for queued in group {
                 for change in &queued.batch.changes {
@@ -185,7 +184,7 @@ impl Disk for SimDisk {
 
     async fn get(&self, map: Map, key: Bytes) -> Result<Option<Bytes>, DiskError> {
         self.delay_read().await?;
-        let stored = lock(&self.device.state).database(map.database()).maps.get(map, &key)?;
+        let stored = self.device.state.lock().database(map.database()).maps.get(map, &key)?;
         let read = match stored {
             Some(block) if map == Map::Small => Some(self.device.deliver(block)?),
             stored => stored,
@@ -195,7 +194,7 @@ impl Disk for SimDisk {
 
     async fn get_many(&self, map: Map, keys: Vec<Bytes>) -> Result<Vec<Option<Bytes>>, DiskError> {
         self.delay_read().await?;
-        let state = lock(&self.device.state);
+        let state = self.device.state.lock();
         let maps = self.opened(&state.database(map.database()).maps);
         keys.iter().map(|key| maps.get(map, key)).collect()
     }
@@ -208,7 +207,7 @@ impl Disk for SimDisk {
         limit: usize,
     ) -> Result<Vec<(Bytes, Bytes)>, DiskError> {
         self.delay_read().await?;
-        let state = lock(&self.device.state);
+        let state = self.device.state.lock();
         self.opened(&state.database(map.database()).maps).scan(map, &from, until.as_deref(), limit)
     }
 
@@ -218,7 +217,7 @@ impl Disk for SimDisk {
         read: impl Fn(&dyn MapReader) -> Result<T, DiskError> + Send + 'static,
     ) -> Result<T, DiskError> {
         self.delay_read().await?;
-        let mut state = lock(&self.device.state);
+        let mut state = self.device.state.lock();
         let (result, rows) = count_rows(&self.opened(&state.database(which).maps), read);
         state.rows_read += rows;
         result
@@ -226,7 +225,7 @@ impl Disk for SimDisk {
 
     async fn freeze(&self, which: Database) -> Result<SimView, DiskError> {
         self.delay_read().await?;
-        let maps = lock(&self.device.state).database(which).maps.snapshot();
+        let maps = self.device.state.lock().database(which).maps.snapshot();
         Ok(SimView { disk: self.clone(), maps: Arc::new(maps) })
     }
 
@@ -245,7 +244,7 @@ impl Disk for SimDisk {
         seal_batch(&self.values, &mut batch);
         let (reply, done) = oneshot::channel();
         let idle = {
-            let mut state = lock(&self.device.state);
+            let mut state = self.device.state.lock();
             let free_bytes = state.space().free_bytes;
             let database = state.database_mut(which);
             let waiting: u64 = database.queue.iter().map(|queued| batch_bytes(&queued.batch)).sum();
@@ -270,7 +269,7 @@ impl Disk for SimDisk {
     }
 
     fn volumes(&self) -> Vec<Volume> {
-        let state = lock(&self.device.state);
+        let state = self.device.state.lock();
         self.configured.iter().map(|volume| state.describe(*volume)).collect()
     }
 
@@ -280,7 +279,7 @@ impl Disk for SimDisk {
 
     async fn reattach(&self) -> Result<Option<String>, DiskError> {
         self.delay_read().await?;
-        let mut state = lock(&self.device.state);
+        let mut state = self.device.state.lock();
         state.volumes[self.volume].has_failed = false;
         if !state.is_working(self.volume) || state.outage.is_some() {
             return Err(failed("the volume failed"));
@@ -292,7 +291,7 @@ impl Disk for SimDisk {
         self.check_volume()?;
         let name: &str = &file_key(self.volume, name);
         let content = {
-            let mut state = lock(&self.device.state);
+            let mut state = self.device.state.lock();
             match state.files.get(name) {
                 Some(content) => Arc::clone(content),
                 None if create => {
@@ -313,7 +312,7 @@ impl Disk for SimDisk {
     async fn list(&self) -> Result<Vec<(String, u64)>, DiskError> {
         self.delay_read().await?;
         self.check_volume()?;
-        Ok(lock(&self.device.state).files_on(self.volume))
+        Ok(self.device.state.lock().files_on(self.volume))
     }
 
     async fn remove(&self, name: &str) -> Result<(), DiskError> {
@@ -321,7 +320,7 @@ impl Disk for SimDisk {
         self.assert_writable();
         let name: &str = &file_key(self.volume, name);
         {
-            let mut state = lock(&self.device.state);
+            let mut state = self.device.state.lock();
             let Some(content) = state.files.remove(name) else {
                 return Err(DiskError::Missing { name: name.to_owned() });
             };
@@ -333,7 +332,7 @@ impl Disk for SimDisk {
 
     async fn space(&self) -> Result<Space, DiskError> {
         self.check_volume()?;
-        Ok(lock(&self.device.state).space_on(self.volume))
+        Ok(self.device.state.lock().space_on(self.volume))
     }
 }
 
@@ -360,8 +359,8 @@ impl DiskFile for SimFile {
         parts.iter().for_each(|part| bytes.extend_from_slice(part));
         let mut bytes = bytes.freeze();
         let full = {
-            let free_bytes = lock(&self.disk.device.state).space_on(self.disk.volume).free_bytes;
-            let mut content = lock(&self.content);
+            let free_bytes = self.disk.device.state.lock().space_on(self.disk.volume).free_bytes;
+            let mut content = self.content.lock();
             let growth = content.growth(offset, bytes.len() as u64);
             let missing = usize::try_from(growth.saturating_sub(free_bytes)).unwrap_or(usize::MAX);
             bytes.truncate(bytes.len().saturating_sub(missing));
@@ -377,14 +376,14 @@ impl DiskFile for SimFile {
     async fn read_at(&self, offset: u64, len: usize) -> Result<Bytes, DiskError> {
         self.disk.delay_file_read().await?;
         self.disk.check_volume()?;
-        let stored = lock(&self.content).read(offset, len);
+        let stored = self.content.lock().read(offset, len);
         self.disk.device.deliver(stored)
     }
 
     async fn read_uncached_at(&self, offset: u64, len: usize) -> Result<Bytes, DiskError> {
         self.disk.delay_file_read().await?;
         self.disk.check_volume()?;
-        let stored = lock(&self.content).read_uncached(offset, len);
+        let stored = self.content.lock().read_uncached(offset, len);
         self.disk.device.deliver(stored)
     }
 
@@ -397,25 +396,25 @@ impl DiskFile for SimFile {
             &self.name,
             &[&range.start.to_le_bytes(), &range.end.to_le_bytes()],
         );
-        lock(&self.content).zero(range);
+        self.content.lock().zero(range);
         self.disk.delay_file_write().await.map(|()| true)
     }
 
     async fn sync(&self) -> Result<(), DiskError> {
         self.disk.check_volume()?;
-        let position = lock(&self.content).position();
+        let position = self.content.lock().position();
         if let Err(error) = self.disk.delay_file_sync().await {
-            lock(&self.content).fail_sync(&self.disk.device.rng);
+            self.content.lock().fail_sync(&self.disk.device.rng);
             return Err(error);
         }
-        lock(&self.content).sync(position);
+        self.content.lock().sync(position);
         self.disk.record("sync", &self.name, &[&position.to_le_bytes()]);
         Ok(())
     }
 
     async fn len(&self) -> Result<u64, DiskError> {
         self.disk.check_volume()?;
-        Ok(lock(&self.content).len())
+        Ok(self.content.lock().len())
     }
 
     async fn truncate(&self, len: u64) -> Result<(), DiskError> {
@@ -423,7 +422,7 @@ impl DiskFile for SimFile {
         self.disk.assert_writable();
         let len = usize::try_from(len).map_err(|_| failed("length beyond memory"))?;
         self.disk.delay_file_sync().await?;
-        lock(&self.content).truncate(len);
+        self.content.lock().truncate(len);
         self.disk.record("truncate", &self.name, &[&len.to_le_bytes()]);
         Ok(())
     }

@@ -8,7 +8,6 @@ use protocol_base::sealing::{Cipher, SEAL_BYTES};
 use protocol_base::{Cid, OwnerId};
 
 use super::device::Device;
-use crate::lock::lock;
 
 /// The flag of a record that implies no reference.
 const FLAG_MOVED: u8 = 1 << 1;
@@ -27,10 +26,10 @@ pub(crate) struct SyncedCopy {
 impl Device {
     /// Returns the copies under a key, oldest first.
     pub(crate) fn synced_copies(&self, key: &Cid) -> Vec<SyncedCopy> {
-        let (state, key) = (lock(&self.state), index::block_key(key));
+        let (state, key) = (self.state.lock(), index::block_key(key));
         let (values, mut copies) = (self.reading_cipher(), Vec::new());
         for file in state.files.values() {
-            find_records(lock(file).durable(), &key, values.cipher(), &mut copies);
+            find_records(file.lock().durable(), &key, values.cipher(), &mut copies);
         }
         let small = state.blocks.maps.durable(Map::Small, &key);
         let small = small.and_then(|stored| values.open(Map::Small, &key, stored).ok());
@@ -41,30 +40,30 @@ impl Device {
     /// Returns whether any file or map value holds these bytes as they are.
     #[must_use]
     pub fn reveals(&self, bytes: &[u8]) -> bool {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         let has_them = |stored: &[u8]| stored.windows(bytes.len()).any(|window| window == bytes);
         let entries =
             |map: Map| state.database(map.database()).maps.entries(map, &[], None, usize::MAX);
-        state.files.values().any(|file| has_them(lock(file).durable()))
+        state.files.values().any(|file| has_them(file.lock().durable()))
             || Map::ALL.into_iter().flat_map(entries).any(|(_, value)| has_them(&value))
     }
 
     /// Returns whether a reference in the index survives a power cut.
     pub(crate) fn has_synced_reference(&self, key: &Cid, owner: OwnerId) -> bool {
         let [by_block, _] = index::reference_keys(key, &owner);
-        lock(&self.state).blocks.maps.durable(Map::References, &by_block).is_some()
+        self.state.lock().blocks.maps.durable(Map::References, &by_block).is_some()
     }
 
     /// Returns whether the index lists a key as stored and not corrupt.
     pub(crate) fn is_indexed(&self, key: &Cid) -> bool {
-        let row = lock(&self.state).blocks.maps.get(Map::Blocks, &index::block_key(key));
+        let row = self.state.lock().blocks.maps.get(Map::Blocks, &index::block_key(key));
         let location = row.ok().flatten().and_then(|row| BlockLocation::decode(&row));
         location.is_some_and(BlockLocation::is_held)
     }
 
     /// Returns an indexed block whose record a failed sync left only in the page cache.
     pub(crate) fn unwritten_block(&self) -> Option<Cid> {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         let rows = state.blocks.maps.entries(Map::Blocks, &[], None, usize::MAX);
         rows.iter().find_map(|(key, row)| {
             let entry = BlockEntry::decode(row)?;
@@ -72,7 +71,7 @@ impl Device {
                 return None;
             };
             let name = format!("{number:010}.segment");
-            let file = lock(state.files.iter().find(|(path, _)| path.ends_with(&name))?.1);
+            let file = state.files.iter().find(|(path, _)| path.ends_with(&name))?.1.lock();
             let len = RECORD_HEADER_BYTES + usize::try_from(entry.stored_bytes()).ok()?;
             let is_unwritten =
                 file.has_failed_sync && file.read(offset, len) != file.read_uncached(offset, len);
@@ -83,7 +82,7 @@ impl Device {
     /// Returns the keys that an owner references in the index, synced or not.
     pub(crate) fn keys_of(&self, owner: OwnerId) -> Vec<Cid> {
         let (from, until) = index::range_of(&index::owned_by(&owner));
-        let state = lock(&self.state);
+        let state = self.state.lock();
         let rows = state.blocks.maps.entries(Map::References, &from, until.as_deref(), usize::MAX);
         rows.iter().filter_map(|(key, _)| index::block_in(key)).collect()
     }

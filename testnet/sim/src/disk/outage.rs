@@ -4,7 +4,6 @@ use bytes::Bytes;
 use node_runtime::env::DiskError;
 
 use super::device::Device;
-use crate::lock::lock;
 
 /// What happens to the reads of segments and small blocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,18 +19,18 @@ pub(crate) enum Outage {
 impl Device {
     /// Starts or ends an outage. It outlasts a restart.
     pub(crate) fn set_outage(&self, outage: Option<Outage>) {
-        lock(&self.state).outage = outage;
+        self.state.lock().outage = outage;
     }
 
     /// Returns how many reads have met an outage.
     pub(crate) fn outage_reads(&self) -> u64 {
-        lock(&self.state).outage_reads
+        self.state.lock().outage_reads
     }
 
     /// Returns what a process sees of these stored bytes.
     pub(super) fn deliver(&self, stored: Bytes) -> Result<Bytes, DiskError> {
-        let outage = lock(&self.state).outage.filter(|_| !stored.is_empty());
-        lock(&self.state).outage_reads += u64::from(outage.is_some());
+        let outage = self.state.lock().outage.filter(|_| !stored.is_empty());
+        self.state.lock().outage_reads += u64::from(outage.is_some());
         match outage {
             Some(Outage::Errors) => Err(DiskError::Corrupt { detail: "I/O error".to_owned() }),
             Some(Outage::Zeros) => Ok(vec![0; stored.len()].into()),

@@ -6,7 +6,6 @@ use bytes::Bytes;
 use node_runtime::env::{DiskError, Map, MapReader};
 
 use super::device::Device;
-use crate::lock::lock;
 
 struct CountingReader<'a> {
     reader: &'a dyn MapReader,
@@ -45,6 +44,6 @@ impl Device {
     /// Returns the number of rows that queries have read so far.
     #[must_use]
     pub fn rows_read(&self) -> u64 {
-        lock(&self.state).rows_read
+        self.state.lock().rows_read
     }
 }

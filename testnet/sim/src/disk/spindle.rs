@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use super::device::Device;
 use crate::clock::Clock;
-use crate::lock::lock;
 
 /// The power state of the blocks disks. The databases are on the data disk, which never sleeps.
 #[derive(Debug, Default)]
@@ -19,17 +18,17 @@ impl Device {
     /// Returns the number of reads and writes of files so far.
     #[must_use]
     pub fn accesses(&self) -> u64 {
-        lock(&self.state).spindle.accesses
+        self.state.lock().spindle.accesses
     }
 
     /// Puts the device to sleep. The next access, and any that follow meanwhile, wait until `spin_up` has passed.
     pub fn spin_down(&self, spin_up: Duration) {
-        lock(&self.state).spindle.spin_up = Some(spin_up);
+        self.state.lock().spindle.spin_up = Some(spin_up);
     }
 
     pub(super) async fn access(&self, clock: Clock) {
         let ready_at_nanos = {
-            let spindle = &mut lock(&self.state).spindle;
+            let spindle = &mut self.state.lock().spindle;
             spindle.accesses += 1;
             if let Some(spin_up) = spindle.spin_up.take() {
                 spindle.ready_at_nanos =

@@ -6,7 +6,6 @@
 use node_runtime::env::{Space, Volume};
 
 use super::device::{Device, State};
-use crate::lock::lock;
 
 /// The size of each of several volumes.
 const VOLUME_BYTES: u64 = 1 << 30;
@@ -41,7 +40,7 @@ impl State {
         let prefix = file_key(volume, "");
         let files = self.files.iter().filter_map(|(key, file)| {
             let name = key.strip_prefix(&prefix).filter(|name| !name.contains('/'))?;
-            Some((name.to_owned(), lock(file).len()))
+            Some((name.to_owned(), file.lock().len()))
         });
         files.collect()
     }
@@ -86,18 +85,18 @@ impl State {
 impl Device {
     /// Adds a volume for the next process.
     pub fn add_volume(&self) {
-        lock(&self.state).volumes.push(SimVolume::default());
+        self.state.lock().volumes.push(SimVolume::default());
     }
 
     /// Lets the next process outlive a failure of its only volume.
     pub(crate) fn use_blocks_disk(&self) {
-        lock(&self.state).has_blocks_disk = true;
+        self.state.lock().has_blocks_disk = true;
     }
 
     /// Returns the volumes that are meant to hold data: those not lost, draining or removed.
     #[must_use]
     pub fn regular_volumes(&self) -> Vec<usize> {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         let is_regular =
             |index: &usize| !(state.volumes[*index].is_lost || state.volumes[*index].is_draining);
         state.configured().into_iter().filter(is_regular).collect()
@@ -105,34 +104,34 @@ impl Device {
 
     /// Makes a volume fail until [`Self::repair_volumes`]. It keeps its files.
     pub fn unplug_volume(&self, volume: usize) {
-        lock(&self.state).volumes[volume].is_unplugged = true;
+        self.state.lock().volumes[volume].is_unplugged = true;
     }
 
     /// Makes a volume read-only until [`Self::repair_volumes`]. No process may be running.
     pub(crate) fn make_volume_read_only(&self, volume: usize) {
-        lock(&self.state).volumes[volume].is_read_only = true;
+        self.state.lock().volumes[volume].is_read_only = true;
     }
 
     /// Leaves a volume `free_bytes` of space until [`Self::repair_volumes`].
     pub fn fill_volume(&self, volume: usize, free_bytes: u64) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.volumes[volume].limit_bytes = Some(state.bytes_on(volume) + free_bytes);
     }
 
     /// Tells the next process to empty a volume.
     pub fn drain_volume(&self, volume: usize) {
-        lock(&self.state).volumes[volume].is_draining = true;
+        self.state.lock().volumes[volume].is_draining = true;
     }
 
     /// Makes a volume fail for good.
     pub fn lose_volume(&self, volume: usize) {
-        lock(&self.state).volumes[volume].is_lost = true;
+        self.state.lock().volumes[volume].is_lost = true;
     }
 
     /// Removes the volumes that are lost or drained, and returns their number. No process may be
     /// running.
     pub fn remove_spent_volumes(&self) -> usize {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let is_spent = |index: &usize| {
             let volume = &state.volumes[*index];
             volume.is_lost || (volume.is_draining && state.files_on(*index).is_empty())
@@ -145,7 +144,7 @@ impl Device {
     /// Ends the temporary faults of all volumes. Returns whether one was failed or read-only.
     pub fn repair_volumes(&self) -> bool {
         let mut was_faulty = false;
-        for volume in &mut lock(&self.state).volumes {
+        for volume in &mut self.state.lock().volumes {
             was_faulty |= (volume.is_unplugged || volume.has_failed) && !volume.is_lost;
             was_faulty |= std::mem::take(&mut volume.is_read_only);
             (volume.limit_bytes, volume.is_unplugged) = (None, false);

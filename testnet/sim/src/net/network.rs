@@ -5,18 +5,18 @@
 #![expect(clippy::disallowed_methods, reason = "network tasks belong to no simulated process")]
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use node_runtime::env::{Gossip, GuestProtocol, GuestRequest, Inbound, NetEvent};
+use parking_lot::Mutex;
 use protocol_base::wire::{Class, Frame};
 use protocol_base::{PeerId, Prng};
 use tokio::sync::mpsc;
 
 use super::endpoint::{Admission, Endpoint, Process};
 use super::link::{LinkProfile, Stream};
-use crate::lock::lock;
 use crate::machine::SimProcess;
 use crate::rng::SharedRng;
 use crate::world::World;
@@ -116,12 +116,12 @@ impl Network {
 
     /// Registers a machine's address.
     pub(crate) fn register(&self, peer: PeerId, address: String) {
-        lock(&self.state).endpoints.insert(peer, Endpoint { address, process: None });
+        self.state.lock().endpoints.insert(peer, Endpoint { address, process: None });
     }
 
     /// Attaches a new process at its machine's address.
     pub(super) fn attach(&self, owner: &Arc<SimProcess>) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if let Some(endpoint) = state.endpoints.get_mut(&owner.peer()) {
             let process = Process::new(owner);
             process.emit(NetEvent::Listening(vec![endpoint.address.clone()]));
@@ -132,7 +132,7 @@ impl Network {
     /// Detaches a process. Its peers detect the disconnection after a delay.
     pub(crate) fn detach(&self, world: &World, peer: PeerId) {
         let process = {
-            let mut state = lock(&self.state);
+            let mut state = self.state.lock();
             state.refused.retain(|(from, to)| *from != peer && *to != peer);
             state.endpoints.get_mut(&peer).and_then(|endpoint| endpoint.process.take())
         };
@@ -148,7 +148,7 @@ impl Network {
     /// Sets the peers that a process admits. Excluded peers are disconnected at once and detect it
     /// shortly after. Previously rejected peers that are now admitted are connected.
     pub(super) fn admit(&self, world: &World, at: PeerId, admission: Admission) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let Some(process) = state.process(at) else { return };
         world.record(format_args!("admission {at} {admission}"), &[]);
         process.admission = admission;
@@ -177,7 +177,7 @@ impl Network {
         protocol: GuestProtocol,
         address: &str,
     ) -> Option<mpsc::Sender<GuestRequest>> {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let has_address =
             state.endpoints.get(&to).is_some_and(|endpoint| endpoint.address == address);
         if from == to || !has_address || state.is_cut(from, to) {
@@ -188,7 +188,7 @@ impl Network {
 
     /// Returns the gossip queue of every peer that `from` can reach.
     pub(super) fn gossip_queues(&self, from: PeerId) -> Vec<(PeerId, mpsc::Sender<Gossip>)> {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         let reachable =
             state.endpoints.iter().filter(|(to, _)| **to != from && !state.is_cut(from, **to));
         let of =
@@ -198,7 +198,7 @@ impl Network {
 
     /// Returns the addresses of all peers that `at` does not admit as members.
     pub(super) fn non_members_of(&self, at: PeerId) -> Vec<String> {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         let Some(process) = state.endpoints.get(&at).and_then(|endpoint| endpoint.process.as_ref())
         else {
             return Vec::new();
@@ -209,27 +209,27 @@ impl Network {
     }
 
     pub(crate) fn set_tamperer(&self, tamperer: Arc<dyn Tamperer>) {
-        lock(&self.state).tamperer = Some(tamperer);
+        self.state.lock().tamperer = Some(tamperer);
     }
 
     pub(super) fn tamperer(&self) -> Option<Arc<dyn Tamperer>> {
-        lock(&self.state).tamperer.clone()
+        self.state.lock().tamperer.clone()
     }
 
     /// Sets how one direction of a link behaves.
     pub fn set_profile(&self, from: PeerId, to: PeerId, profile: LinkProfile) {
-        lock(&self.state).profile.insert((from, to), profile);
+        self.state.lock().profile.insert((from, to), profile);
     }
 
     /// Limits the total rate at which a peer sends. Control traffic is exempt, as under fair queueing.
     pub fn limit_uplink(&self, peer: PeerId, bytes_per_second: u64) {
-        lock(&self.state).uplinks.insert(peer, SharedUplink { bytes_per_second, free_at: 0 });
+        self.state.lock().uplinks.insert(peer, SharedUplink { bytes_per_second, free_at: 0 });
     }
 
     /// Returns the bytes that one peer has sent to another, except control traffic.
     #[must_use]
     pub fn block_bytes(&self, from: PeerId, to: PeerId) -> u64 {
-        lock(&self.state).block_bytes.get(&(from, to)).copied().unwrap_or(0)
+        self.state.lock().block_bytes.get(&(from, to)).copied().unwrap_or(0)
     }
 
     /// Counts a frame, and returns the nanoseconds until it has passed its sender's uplink.
@@ -237,7 +237,7 @@ impl Network {
         if stream.class == Class::Control {
             return 0;
         }
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         *state.block_bytes.entry((stream.from, stream.to)).or_default() += bytes;
         let Some(uplink) = state.uplinks.get_mut(&stream.from) else { return 0 };
         let occupied = bytes.saturating_mul(1_000_000_000) / uplink.bytes_per_second.max(1);
@@ -248,20 +248,20 @@ impl Network {
     /// Returns how one direction of a link behaves.
     #[must_use]
     pub fn profile(&self, from: PeerId, to: PeerId) -> LinkProfile {
-        lock(&self.state).profile.get(&(from, to)).copied().unwrap_or_default()
+        self.state.lock().profile.get(&(from, to)).copied().unwrap_or_default()
     }
 
     /// Drops all traffic from one peer to another. The reverse direction still delivers frames.
     pub fn cut(&self, world: &World, from: PeerId, to: PeerId) {
         world.record(format_args!("cut {from} {to}"), &[]);
-        lock(&self.state).cut.insert((from, to));
+        self.state.lock().cut.insert((from, to));
         // Pings fail in both directions, so each end closes the connection after its own delay.
         for (at, other) in [(from, to), (to, from)] {
             let delay = self.rng.between(Duration::ZERO, DETECTION_DELAY_MAX);
             let world = world.clone();
             tokio::spawn(async move {
                 world.clock().sleep(delay).await;
-                let mut state = lock(&world.network().state);
+                let mut state = world.network().state.lock();
                 if state.is_cut(at, other)
                     && let Some(process) = state.process(at)
                     && let Some(connection) = process.connection(other)
@@ -275,13 +275,13 @@ impl Network {
     /// Restores traffic from one peer to another.
     pub fn restore(&self, world: &World, from: PeerId, to: PeerId) {
         world.record(format_args!("mend {from} {to}"), &[]);
-        lock(&self.state).cut.remove(&(from, to));
+        self.state.lock().cut.remove(&(from, to));
     }
 
     /// Restores every link and resets it to the fault-free default.
     pub fn clear_faults(&self, world: &World) {
         world.record(format_args!("calm"), &[]);
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.cut.clear();
         state.profile.clear();
         state.uplinks.clear();
@@ -305,7 +305,7 @@ impl Network {
         let world = world.clone();
         tokio::spawn(async move {
             world.clock().sleep(delay).await;
-            if let Some(process) = lock(&world.network().state).process(at) {
+            if let Some(process) = world.network().state.lock().process(at) {
                 process.disconnect(other, connection);
             }
         });
@@ -313,7 +313,7 @@ impl Network {
 
     /// Returns the destination inbox for a frame on this lane, or `None` if the frame is dropped.
     pub(super) fn inbox_of(&self, world: &World, stream: Stream) -> Option<mpsc::Sender<Inbound>> {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if state.cut.contains(&(stream.from, stream.to)) {
             return None;
         }
@@ -328,7 +328,7 @@ impl Network {
     }
 
     pub(super) fn add_addresses(&self, at: PeerId, peer: PeerId, addresses: Vec<String>) {
-        if let Some(process) = lock(&self.state).process(at) {
+        if let Some(process) = self.state.lock().process(at) {
             process.known.entry(peer).or_default().extend(addresses);
         }
     }
@@ -336,7 +336,7 @@ impl Network {
     /// Reports a peer as unreachable, unless it has connected in the meantime. The process would
     /// otherwise consider it disconnected, and no later event would correct that.
     pub(super) fn report_unreachable(&self, at: PeerId, peer: PeerId) {
-        if let Some(process) = lock(&self.state).process(at)
+        if let Some(process) = self.state.lock().process(at)
             && process.connection(peer).is_none()
         {
             process.emit(NetEvent::Unreachable(peer));
@@ -344,20 +344,20 @@ impl Network {
     }
 
     pub(super) fn is_connected(&self, at: PeerId, peer: PeerId) -> bool {
-        lock(&self.state).process(at).is_some_and(|process| process.connection(peer).is_some())
+        self.state.lock().process(at).is_some_and(|process| process.connection(peer).is_some())
     }
 
     pub(super) fn connect(&self, from: PeerId, to: PeerId) -> bool {
-        lock(&self.state).connect(from, to)
+        self.state.lock().connect(from, to)
     }
 
     /// Returns whether a failed dial is refused at once, as opposed to timing out.
     pub(super) fn refuses_at_once(&self, from: PeerId, to: PeerId) -> bool {
-        !lock(&self.state).is_cut(from, to)
+        !self.state.lock().is_cut(from, to)
     }
 
     pub(super) fn has_address(&self, at: PeerId, peer: PeerId) -> bool {
-        lock(&self.state).process(at).is_some_and(|process| process.known.contains_key(&peer))
+        self.state.lock().process(at).is_some_and(|process| process.known.contains_key(&peer))
     }
 
     pub(super) fn outbox(
@@ -366,11 +366,11 @@ impl Network {
         to: PeerId,
         class: Class,
     ) -> Option<mpsc::Sender<Frame>> {
-        lock(&self.state).process(at)?.outbox(to, class)
+        self.state.lock().process(at)?.outbox(to, class)
     }
 
     pub(super) fn take_inbox(&self, at: PeerId, class: Class) -> Option<mpsc::Receiver<Inbound>> {
-        lock(&self.state).process(at)?.take_inbox(class)
+        self.state.lock().process(at)?.take_inbox(class)
     }
 
     pub(super) fn take_guests(
@@ -378,14 +378,14 @@ impl Network {
         at: PeerId,
         protocol: GuestProtocol,
     ) -> Option<mpsc::Receiver<GuestRequest>> {
-        lock(&self.state).process(at)?.take_guests(protocol)
+        self.state.lock().process(at)?.take_guests(protocol)
     }
 
     pub(super) fn take_gossip(&self, at: PeerId) -> Option<mpsc::Receiver<Gossip>> {
-        lock(&self.state).process(at)?.take_gossip()
+        self.state.lock().process(at)?.take_gossip()
     }
 
     pub(super) fn take_events(&self, at: PeerId) -> Option<mpsc::Receiver<NetEvent>> {
-        lock(&self.state).process(at)?.take_events()
+        self.state.lock().process(at)?.take_events()
     }
 }

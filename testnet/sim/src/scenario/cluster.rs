@@ -2,14 +2,15 @@
 //! request.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use node_peer::{CatalogQuota, Federation, Node, NodeSettings, StartMode};
 use node_services::index::Index;
 use node_services::meta::{Freshness, Observed, Observer};
 use node_services::peers::Placements;
+use parking_lot::Mutex;
 use protocol_base::limits::LATE_REPLICA_WAIT_MIN;
 use protocol_base::topology::Zone;
 use protocol_metadata::metadata::{Actor, DisplayName, Op};
@@ -17,7 +18,6 @@ use protocol_metadata::metadata::{Actor, DisplayName, Op};
 pub use super::host::Host;
 use super::operator;
 use super::plan::Plan;
-use crate::lock::lock;
 use crate::oracle::Oracle;
 use crate::{CrashKind, Machine, SimEnv, World};
 
@@ -73,7 +73,7 @@ impl Cluster {
 
     /// Adds a machine in a zone. The first one founds the cluster, others wait to be invited.
     pub fn add(&self, zone: Zone) -> Arc<Host> {
-        let mut hosts = lock(&self.hosts);
+        let mut hosts = self.hosts.lock();
         let number = hosts.len();
         let machine_number = self.plan.first_machine + u32::try_from(number).unwrap_or(0);
         let machine = Machine::new(&self.world, machine_number);
@@ -118,7 +118,7 @@ impl Cluster {
 
     /// Returns all hosts, including retired ones.
     pub fn hosts(&self) -> Vec<Arc<Host>> {
-        lock(&self.hosts).clone()
+        self.hosts.lock().clone()
     }
 
     /// Lets time pass without simulating it. The leader commits an entry at once, which records the

@@ -5,19 +5,19 @@
 //! a service manager would.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use node_peer::{Node, NodeSettings, StartMode};
 use node_runtime::env::Env as _;
 use node_services::index::{ContentIndex, Id, Index};
+use parking_lot::Mutex;
 use protocol_base::limits::LIST_ROWS_MAX;
 use protocol_base::topology::Zone;
 use protocol_base::{ClusterId, Fault};
 use tokio::sync::oneshot;
 
 use super::cluster::DEVICE_BYTES;
-use crate::lock::lock;
 use crate::oracle::Oracle;
 use crate::properties::Property;
 use crate::{CrashKind, DiskProfile, Machine, SimEnv};
@@ -54,12 +54,12 @@ impl Host {
 
     /// Returns the node if it is running, has joined the cluster and has finished recovery.
     pub fn node(&self) -> Option<Node<SimEnv>> {
-        lock(&self.state).node.clone()
+        self.state.lock().node.clone()
     }
 
     /// Returns the sequence numbers of the entries in its copy of another cluster's catalog.
     pub fn entries_of(&self, cluster: ClusterId) -> Result<BTreeSet<u64>, Fault> {
-        let Some(federation) = lock(&self.settings).federation.clone() else {
+        let Some(federation) = self.settings.lock().federation.clone() else {
             return Ok(BTreeSet::new());
         };
         let (after, last) = Id::range_of(cluster);
@@ -68,79 +68,79 @@ impl Host {
     }
 
     pub(super) fn zone(&self) -> Zone {
-        lock(&self.settings).zone.clone()
+        self.settings.lock().zone.clone()
     }
 
     /// Returns whether the machine's disk was lost.
     pub fn is_retired(&self) -> bool {
-        lock(&self.state).is_retired
+        self.state.lock().is_retired
     }
 
     /// Returns whether it still needs an invitation.
     pub fn needs_invitation(&self) -> bool {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         state.mode.is_none() && !state.is_retired
     }
 
     /// Returns whether it is retired but not yet removed from the membership.
     pub fn needs_removal(&self) -> bool {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         state.is_retired && !state.is_removed
     }
 
     /// Records its removal from the membership.
     pub fn mark_removed(&self) {
-        lock(&self.state).is_removed = true;
+        self.state.lock().is_removed = true;
     }
 
     /// Sets how the node founds or joins the cluster.
     pub fn invite(&self, mode: StartMode) {
-        lock(&self.state).mode = Some(mode);
+        self.state.lock().mode = Some(mode);
     }
 
     /// Keeps the peer from starting until it is invited again.
     pub fn revoke_invitation(&self) {
-        lock(&self.state).mode = None;
+        self.state.lock().mode = None;
     }
 
     /// Sets the feature level that its build supports from the next start on.
     pub fn set_level(&self, level: protocol_metadata::metadata::FeatureLevel) {
-        lock(&self.settings).level = level;
+        self.settings.lock().level = level;
     }
 
     /// Sets whether the peer compresses blocks from the next start on.
     pub fn set_compressing(&self, compresses: bool) {
-        lock(&self.state).compresses = compresses;
+        self.state.lock().compresses = compresses;
     }
 
     /// Gives the peer search indexes from the next start on.
     pub fn set_indexes(&self, names: Index, contents: ContentIndex) {
-        let mut settings = lock(&self.settings);
+        let mut settings = self.settings.lock();
         (settings.index, settings.contents) = (Some(names), Some(contents));
     }
 
     /// Makes the peer a witness from the next start on.
     pub fn set_witness(&self) {
-        lock(&self.settings).witness = true;
+        self.settings.lock().witness = true;
     }
 
     /// Makes the peer join as a part-time member.
     pub fn set_part_time(&self) {
-        lock(&self.settings).part_time = true;
+        self.settings.lock().part_time = true;
     }
 
     pub(super) fn is_witness(&self) -> bool {
-        lock(&self.settings).witness
+        self.settings.lock().witness
     }
 
     /// Makes the next join replace this peer's earlier membership.
     pub fn set_rejoining(&self) {
-        lock(&self.settings).rejoin = true;
+        self.settings.lock().rejoin = true;
     }
 
     /// Returns whether the node is stopped and can be started.
     pub fn is_down(&self) -> bool {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         !self.machine.is_running() && !state.is_retired && state.mode.is_some()
     }
 
@@ -149,8 +149,8 @@ impl Host {
         if !self.is_down() {
             return;
         }
-        let Some(mode) = lock(&self.state).mode.clone() else { return };
-        let mut settings = NodeSettings { mode, ..lock(&self.settings).clone() };
+        let Some(mode) = self.state.lock().mode.clone() else { return };
+        let mut settings = NodeSettings { mode, ..self.settings.lock().clone() };
         if settings.witness {
             settings.store.capacity_bytes = 0;
         }
@@ -180,7 +180,7 @@ impl Host {
             let detail = format!("node {} indexed {cid} from the page cache", self.number);
             self.oracle.record_violation(Property::Synced, detail);
         }
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if state.compresses {
             node.objects().store.enable_compression();
         }
@@ -191,7 +191,7 @@ impl Host {
     /// Crashes the node, if it is running.
     pub fn crash(&self, loss: CrashKind) {
         {
-            let mut state = lock(&self.state);
+            let mut state = self.state.lock();
             state.node = None;
             state.is_retired |= loss == CrashKind::Disk;
         }

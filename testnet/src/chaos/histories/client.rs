@@ -1,10 +1,10 @@
 //! A client that sends random object and lock operations to any peer, and records their outcomes.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 
-use node_fakes::lock::lock;
+use parking_lot::Mutex;
 use protocol_api::{Deleted, Listing, Lock, LockAnswer, LockOp, LockRequest, LockState};
 use protocol_base::{Cid, Codec, Prng};
 use reqwest::Method;
@@ -73,11 +73,11 @@ impl World {
 
     /// Returns the responses that are invalid for their operation.
     pub(super) fn unexpected_responses(&self) -> Vec<String> {
-        lock(&self.unexpected_responses).clone()
+        self.unexpected_responses.lock().clone()
     }
 
     fn record_unexpected(&self, what: String) -> Progress {
-        lock(&self.unexpected_responses).push(what);
+        self.unexpected_responses.lock().push(what);
         Progress::Counted
     }
 

@@ -1,7 +1,8 @@
 //! Pools of key prefixes and locks. Each is replaced by a fresh one when its history is full.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use protocol_base::Prng;
 
 use super::directory::{self, Contents, Value};
@@ -38,15 +39,10 @@ impl PoolEntry for Prefix {
     }
 }
 
-fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
-    // The data stays valid even if another thread panicked.
-    value.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Prefix {
     /// Allocates a value and records its root CID.
     pub(super) fn new_value(&self, root_of: impl FnOnce(Value) -> String) -> Value {
-        let mut roots = lock(&self.roots);
+        let mut roots = self.roots.lock();
         let value = roots.len();
         roots.push(root_of(value));
         value
@@ -54,21 +50,21 @@ impl Prefix {
 
     /// Returns the value with this root CID, or `None` if no client tried to write it.
     pub(super) fn value_of(&self, root: &str) -> Option<Value> {
-        lock(&self.roots).iter().position(|known| known == root)
+        self.roots.lock().iter().position(|known| known == root)
     }
 
     pub(super) fn root_of(&self, value: Value) -> Option<String> {
-        lock(&self.roots).get(value).cloned()
+        self.roots.lock().get(value).cloned()
     }
 
     /// Returns the last observed value of a key.
     pub(super) fn guess(&self, key: usize) -> Option<Value> {
-        lock(&self.guess).get(key).copied().flatten()
+        self.guess.lock().get(key).copied().flatten()
     }
 
     /// Records an observed value.
     pub(super) fn saw(&self, key: usize, value: Option<Value>) {
-        if let Some(slot) = lock(&self.guess).get_mut(key) {
+        if let Some(slot) = self.guess.lock().get_mut(key) {
             *slot = value;
         }
     }
@@ -109,7 +105,7 @@ impl<P: PoolEntry> Pool<P> {
 
     /// Picks a random active entry, first replacing it if its history is full.
     pub(super) fn pick(&self, prng: &mut Prng) -> Arc<P> {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         let PoolState { open, closed } = &mut *state;
         let next = (open.len() + closed.len()) as u64;
         let at = prng.index(open.len()).unwrap_or(0);
@@ -122,7 +118,7 @@ impl<P: PoolEntry> Pool<P> {
 
     /// Returns the active and the retired entries.
     pub(super) fn all(&self) -> Vec<Arc<P>> {
-        let state = lock(&self.0);
+        let state = self.0.lock();
         state.closed.iter().chain(&state.open).map(Arc::clone).collect()
     }
 }

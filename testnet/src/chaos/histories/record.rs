@@ -1,9 +1,7 @@
 //! Records the operations of one history, with logical start and end times.
 
-use std::sync::Mutex;
+use parking_lot::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
-
-use node_fakes::lock::lock;
 
 /// Long enough for operations to conflict, and short enough to check quickly.
 const OPERATIONS_MAX: u64 = 240;
@@ -71,10 +69,10 @@ impl<T: Clone> Record<T> {
     }
 
     fn push(&self, event: Event<T>) {
-        lock(&self.events).push(event);
+        self.events.lock().push(event);
     }
 
     pub(super) fn events(&self) -> Vec<Event<T>> {
-        lock(&self.events).clone()
+        self.events.lock().clone()
     }
 }

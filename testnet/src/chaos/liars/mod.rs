@@ -9,12 +9,12 @@ mod friends;
 mod gossip;
 mod terminal;
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use bytes::Bytes;
-use node_fakes::lock::lock;
+use parking_lot::Mutex;
 use protocol_api::{Cluster, Clusters, KnownCluster, SearchState};
 use protocol_base::limits::{OVERLAY_REQUEST_BYTES_MAX, SEARCH_CLAUSES_MAX};
 use protocol_base::{Cid, ClusterId};
@@ -259,17 +259,17 @@ async fn offer(
     for defect in Defect::ALL {
         let served = Arc::<Mutex<Served>>::default();
         let answering = Arc::clone(&served);
-        let handler = move |request: &[u8]| lock(&answering).answer(request);
+        let handler = move |request: &[u8]| answering.lock().answer(request);
         let outsider = Outsider::start(Box::new(handler), None).await?;
         let catalog = if defect == Defect::Names {
-            let mut served = lock(&served);
+            let mut served = served.lock();
             let entries = terminal::entries(&mut served, shared);
             Catalog::new(defect, entries, &outsider.address, honest)?
         } else {
             Catalog::lying(defect, &outsider.address, honest)?
         };
         let (id, entries, head) = (catalog.cluster(), catalog.len(), catalog.head.clone());
-        lock(&served).catalogs.insert(id, catalog);
+        served.lock().catalogs.insert(id, catalog);
         for address in cluster.addresses()? {
             outsider.connect(&address).await?;
         }
@@ -287,7 +287,7 @@ async fn announce_again(cluster: &TestCluster, liars: &[ForgedCluster]) -> anyho
             liar.outsider.connect(&address).await?;
         }
         let head = {
-            let served = lock(&liar.served);
+            let served = liar.served.lock();
             let catalog = served.catalogs.get(&liar.cluster).context("the peer has no catalog")?;
             catalog.head_now(&liar.outsider.address)?
         };
@@ -352,7 +352,7 @@ async fn wrong_bytes(
     let own = format!("{b0}/api/v1/content/{}", terminal::nowhere());
     let read = call(ctx.http.request(Method::GET, &own)).await;
     ensure!(read.done().is_err(), "wrong bytes were passed on");
-    let wrong = lock(&liar.served).wrong_blocks;
+    let wrong = liar.served.lock().wrong_blocks;
     ensure!(wrong > 0, "the malicious peer received no request");
     // The peer stays connected, because its catalog is valid.
     ensure!(liar.outsider.is_connected(&cluster.address("b0")?)?, "the peer was disconnected");

@@ -9,14 +9,14 @@ mod record;
 mod task;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use bytes::Bytes;
 use libp2p::identity::Keypair;
 use libp2p::{Multiaddr, PeerId};
-use node_fakes::lock::lock;
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::AbortHandle;
 
@@ -101,7 +101,7 @@ impl Outsider {
         self.command(|done| Command::Dial { peer, address: bare, done }).await?;
         eventually(async || {
             ensure!(
-                lock(&self.seen).listeners.contains(&peer),
+                self.seen.lock().listeners.contains(&peer),
                 "{peer} is not subscribed to gossip"
             );
             Ok(())
@@ -137,17 +137,17 @@ impl Outsider {
 
     /// Returns the gossip received so far.
     pub(super) fn heard(&self) -> Vec<Bytes> {
-        lock(&self.seen).gossip.clone()
+        self.seen.lock().gossip.clone()
     }
 
     pub(super) fn is_connected(&self, address: &str) -> anyhow::Result<bool> {
         let (peer, _) = named(address)?;
-        Ok(lock(&self.seen).connected.contains(&peer))
+        Ok(self.seen.lock().connected.contains(&peer))
     }
 
     /// Returns how often a peer has disconnected.
     pub(super) fn times_closed(&self, address: &str) -> anyhow::Result<usize> {
         let (peer, _) = named(address)?;
-        Ok(lock(&self.seen).closed.get(&peer).copied().unwrap_or(0))
+        Ok(self.seen.lock().closed.get(&peer).copied().unwrap_or(0))
     }
 }

@@ -6,8 +6,8 @@
 use std::collections::HashMap;
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 
 use anyhow::ensure;
@@ -15,7 +15,7 @@ use futures::{AsyncRead, AsyncWrite};
 use libp2p::core::muxing::{
     StreamMuxer, StreamMuxerBox, StreamMuxerEvent, StreamMuxerExt as _, SubstreamBox,
 };
-use node_fakes::lock::lock;
+use parking_lot::Mutex;
 
 /// A scenario that exceeds this fails, because its capture would be incomplete.
 const BYTES_MAX: usize = 512 << 20;
@@ -35,7 +35,7 @@ pub(in super::super) struct Record {
 impl Record {
     fn begin(&self) -> Buffer {
         let taken = Buffer::default();
-        lock(&self.streams).push(Arc::clone(&taken));
+        self.streams.lock().push(Arc::clone(&taken));
         taken
     }
 
@@ -60,9 +60,9 @@ impl Record {
             by_prefix.entry(*beginning).or_default().push(number);
         }
         let mut exists = vec![false; wanted.len()];
-        let streams: Vec<Buffer> = lock(&self.streams).clone();
+        let streams: Vec<Buffer> = self.streams.lock().clone();
         for stream in streams {
-            let bytes = lock(&stream).to_ascii_lowercase();
+            let bytes = stream.lock().to_ascii_lowercase();
             for (at, window) in bytes.windows(PREFIX_BYTES).enumerate() {
                 let numbers = window.first_chunk().and_then(|window| by_prefix.get(window));
                 for number in numbers.into_iter().flatten() {
@@ -138,7 +138,7 @@ impl AsyncRead for RecordedStream {
         let length = ready!(Pin::new(&mut self.inner).poll_read(cx, buffer))?;
         let before = self.bytes.fetch_add(length, Ordering::Relaxed);
         if before + length <= BYTES_MAX {
-            lock(&self.taken).extend_from_slice(buffer.get(..length).unwrap_or_default());
+            self.taken.lock().extend_from_slice(buffer.get(..length).unwrap_or_default());
         }
         Poll::Ready(Ok(length))
     }
@@ -164,13 +164,13 @@ impl AsyncWrite for RecordedStream {
 
 #[cfg(test)]
 mod tests {
-    use super::{Record, lock};
+    use super::Record;
 
     #[test]
     fn patterns_match_within_one_stream_only() {
         let record = Record::default();
-        lock(&record.begin()).extend_from_slice(b"...Secret Harbour...");
-        lock(&record.begin()).extend_from_slice(b"lights");
+        record.begin().lock().extend_from_slice(b"...Secret Harbour...");
+        record.begin().lock().extend_from_slice(b"lights");
         let wanted = ["secret harbour", "harbour...lights", "nothing of it"];
         let wanted: Vec<Vec<u8>> = wanted.map(|text| text.as_bytes().to_vec()).to_vec();
         assert_eq!(record.find(&wanted).unwrap(), [b"secret harbour"]);

@@ -2,7 +2,7 @@
 #![expect(clippy::wildcard_enum_match_arm, reason = "tests ignore most libp2p events")]
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -17,13 +17,14 @@ use libp2p::request_response::{self, OutboundRequestId, ProtocolSupport};
 use libp2p::swarm::dial_opts::DialOpts;
 use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
 use libp2p::{Multiaddr, PeerId, StreamProtocol, Swarm, identify, kad, noise, tcp, yamux};
+use parking_lot::Mutex;
 use protocol_base::{Cid, Codec};
 use tokio::sync::{mpsc, oneshot};
 
 use super::super::wait::{Stopwatch, TIMEOUT};
 use super::codec::{Frames, RawResponse};
 use super::record::{Record, Recorded};
-use super::{Handler, Seen, lock};
+use super::{Handler, Seen};
 
 /// The protocol and topic names that daemons use.
 const KAD: StreamProtocol = StreamProtocol::new("/shoal/kad/1.0.0");
@@ -148,10 +149,10 @@ impl Task {
                     }
                     SwarmEvent::Behaviour(event) => self.on_behaviour(event),
                     SwarmEvent::ConnectionEstablished { peer_id, .. } => {
-                        lock(&self.seen).connected.insert(peer_id);
+                        self.seen.lock().connected.insert(peer_id);
                     }
                     SwarmEvent::ConnectionClosed { peer_id, num_established: 0, .. } => {
-                        let mut seen = lock(&self.seen);
+                        let mut seen = self.seen.lock();
                         seen.connected.remove(&peer_id);
                         seen.listeners.remove(&peer_id);
                         *seen.closed.entry(peer_id).or_default() += 1;
@@ -199,10 +200,10 @@ impl Task {
                 }
             }
             ProtocolsEvent::Gossip(gossipsub::Event::Subscribed { peer_id, .. }) => {
-                lock(&self.seen).listeners.insert(peer_id);
+                self.seen.lock().listeners.insert(peer_id);
             }
             ProtocolsEvent::Gossip(gossipsub::Event::Message { message, .. }) => {
-                lock(&self.seen).gossip.push(message.data.into());
+                self.seen.lock().gossip.push(message.data.into());
             }
             ProtocolsEvent::Kad(kad::Event::OutboundQueryProgressed {
                 id, result, step, ..

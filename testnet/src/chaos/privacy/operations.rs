@@ -1,12 +1,11 @@
 //! A mixed workload of mostly private operations. It records the CIDs that must not leak.
 
 use std::collections::BTreeSet;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use anyhow::{Context, bail};
 use bytes::Bytes;
-use node_fakes::lock::lock;
+use parking_lot::Mutex;
 use protocol_api::{Object, ObjectOp, Source};
 use protocol_base::limits::CHUNK_BYTES;
 use protocol_base::{Cid, Codec, Prng};
@@ -76,12 +75,12 @@ impl Work {
 
     /// Returns the roots and leaves that must not leak.
     pub(super) fn private(&self) -> Vec<Cid> {
-        lock(&self.roots).private.iter().copied().collect()
+        self.roots.lock().private.iter().copied().collect()
     }
 
     /// Returns the roots that are still public.
     pub(super) fn public(&self) -> Vec<Cid> {
-        lock(&self.roots).public.clone()
+        self.roots.lock().public.clone()
     }
 
     /// Returns the number of public changes and of public objects.
@@ -128,12 +127,12 @@ impl Work {
         // Record the leaves first, so that the search covers anything that could leak during the
         // upload.
         if is_private {
-            lock(&self.roots).private.extend(leaves.clone());
+            self.roots.lock().private.extend(leaves.clone());
         }
         let stored = call(self.request(prng, Method::PUT, path).body(bytes)).await.done()?;
         let root = root_of(&stored)?.context("the stored object has no root CID")?;
         if is_private {
-            let mut roots = lock(&self.roots);
+            let mut roots = self.roots.lock();
             roots.private.insert(root);
             roots.stored.extend(leaves.into_iter().chain([root]));
         }
@@ -187,7 +186,7 @@ impl Work {
             }
             88..94 => self.request(prng, Method::DELETE, &path),
             94..97 => {
-                let stored = lock(&self.roots).stored.clone();
+                let stored = self.roots.lock().stored.clone();
                 let Some(cid) = prng.index(stored.len()).map(|at| stored[at]) else {
                     return Ok(());
                 };
@@ -204,7 +203,7 @@ impl Work {
             bail!("{path}: {}", response.problem());
         }
         if let (200..300, Some(root)) = (response.status, root_of(&response).unwrap_or(None)) {
-            lock(&self.roots).private.insert(root);
+            self.roots.lock().private.insert(root);
         }
         Ok(())
     }
@@ -247,7 +246,7 @@ impl Work {
             }
             self.changes.fetch_add(1, Ordering::Relaxed);
         }
-        lock(&self.roots).public = there.into_iter().map(|(_, root)| root).collect();
+        self.roots.lock().public = there.into_iter().map(|(_, root)| root).collect();
         Ok(())
     }
 }

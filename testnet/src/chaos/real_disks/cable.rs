@@ -8,11 +8,11 @@ use std::io::{Read, Write};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::process::Command;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::ensure;
-use node_fakes::lock::lock;
+use parking_lot::Mutex;
 use rustix::io::Errno;
 
 const FORGET: u32 = 2;
@@ -68,13 +68,13 @@ impl Cable {
     }
 
     pub(super) fn set(&self, fault: Option<CableFault>) {
-        *lock(&self.fault) = fault;
+        *self.fault.lock() = fault;
     }
 
     /// Makes each flush take `time`, during which the disk serves no other request.
     #[cfg(feature = "benchmarks")]
     pub(super) fn delay_flushes(&self, time: Duration) {
-        *lock(&self.flush_delay) = time;
+        *self.flush_delay.lock() = time;
     }
 
     fn serve(&self, mut channel: File, image: &File) {
@@ -101,7 +101,7 @@ impl Cable {
         let words = |words: &[u32]| words.iter().flat_map(|word| word.to_ne_bytes()).collect();
         let offset = || u64::from_ne_bytes(field(arguments, 8));
         let size = || u32::from_ne_bytes(field(arguments, 16));
-        let fault = *lock(&self.fault);
+        let fault = *self.fault.lock();
         match (opcode, fault) {
             (READ, Some(CableFault::ReadsFail))
             | (READ | WRITE | FSYNC, Some(CableFault::Unplugged)) => Err(Errno::IO),
@@ -109,7 +109,7 @@ impl Cable {
             (INIT, _) => Ok(words(&[7, 22, 0, 0, 0, WRITE_BYTES_MAX])),
             (OPEN, _) => Ok(words(&[0, 0, OPEN_DIRECT_IO, 0])),
             (FSYNC, _) => {
-                let delay = *lock(&self.flush_delay);
+                let delay = *self.flush_delay.lock();
                 #[expect(clippy::disallowed_methods, reason = "the device is slow in real time")]
                 std::thread::sleep(delay);
                 Ok(Vec::new())

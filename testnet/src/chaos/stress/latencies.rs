@@ -1,10 +1,8 @@
 //! Collects request latencies and formats their percentiles.
 
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use std::time::Duration;
-
-use node_fakes::lock::lock;
 
 use super::client::RequestKind;
 
@@ -16,17 +14,17 @@ impl Latencies {
     /// Records a completed request.
     pub(super) fn took(&self, what: RequestKind, time: Duration) {
         let micros = u32::try_from(time.as_micros()).unwrap_or(u32::MAX);
-        let mut times = lock(&self.0);
+        let mut times = self.0.lock();
         times.entry(what).or_default().push(micros);
     }
 
     pub(super) fn forget(&self) {
-        lock(&self.0).clear();
+        self.0.lock().clear();
     }
 
     /// Returns one line per kind of request, with its count and percentiles in milliseconds.
     pub(super) fn lines(&self) -> Vec<String> {
-        let times = lock(&self.0).clone();
+        let times = self.0.lock().clone();
         let lines = times.into_iter().map(|(what, mut micros)| {
             micros.sort_unstable();
             let at = |permille: usize| {

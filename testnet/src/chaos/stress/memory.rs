@@ -1,10 +1,9 @@
 //! Samples a daemon's resident memory during the stress run.
 
-use std::sync::Mutex;
 use std::time::Duration;
 
 use anyhow::Context;
-use node_fakes::lock::lock;
+use parking_lot::Mutex;
 
 use super::pause;
 use crate::process;
@@ -32,7 +31,7 @@ impl Memory {
             loop {
                 let bytes =
                     process::resident_bytes(self.pid).context("the daemon is not running")?;
-                lock(&self.seen).push(bytes);
+                self.seen.lock().push(bytes);
                 pause(EVERY).await;
             }
         };
@@ -46,7 +45,7 @@ impl Memory {
     /// Splits the samples into `parts` intervals and returns each mean. Empty if there are no
     /// samples.
     pub(super) fn means(&self, parts: usize) -> Vec<u64> {
-        let seen = lock(&self.seen);
+        let seen = self.seen.lock();
         if seen.is_empty() {
             return Vec::new();
         }

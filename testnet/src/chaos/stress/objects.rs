@@ -4,9 +4,8 @@
 //! content, so the model stores only counters. A read may return any write from the last one
 //! acknowledged before the read started to the last one started before it ended.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::Prng;
 
 use crate::content::Content;
@@ -60,7 +59,7 @@ impl Objects {
 
     fn numbers(&self, key: u32) -> MutexGuard<'_, Numbers> {
         // The data stays valid even if another thread panicked.
-        self.0[key as usize].lock().unwrap_or_else(PoisonError::into_inner)
+        self.0[key as usize].lock()
     }
 
     /// Reserves the next write number, or returns `None` if a write is in flight.

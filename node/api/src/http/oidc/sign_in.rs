@@ -3,7 +3,7 @@
 //! Cookies are `SameSite=Strict`, so the provider's redirect carries none. It opens the console,
 //! which posts the code. Each sign-in fetches the provider's keys, so a rotation applies at once.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -14,6 +14,7 @@ use axum::{Extension, Json};
 use node_peer::objects::{new_request, propose};
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
+use parking_lot::Mutex;
 use protocol_api as api;
 use protocol_api::oidc::{
     FLOW_LIFETIME_MS, FinishOidc, GROUPS_SCOPE, OFFLINE_SCOPE, OidcOffer, OidcRedirect, Prompt,
@@ -93,13 +94,13 @@ impl SignInResources {
         api: &Api,
         provider: &OidcProvider,
     ) -> Result<ProviderClient, Fault> {
-        let cached = self.client.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let cached = self.client.lock().clone();
         if let Some((_, client)) = cached.filter(|(revision, _)| *revision == provider.revision) {
             return Ok(client);
         }
         let client = ProviderClient::new(api, provider).await?;
         let entry = Some((provider.revision, client.clone()));
-        *self.client.lock().unwrap_or_else(PoisonError::into_inner) = entry;
+        *self.client.lock() = entry;
         Ok(client)
     }
 }

@@ -2,13 +2,14 @@
 
 use std::fmt::Display;
 use std::io::{self, Write};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::try_join_all;
 use node_peer::objects::{Download, Root};
 use node_runtime::env::Env as _;
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::dag::ByteRange;
 use protocol_base::limits::UNREAD_MAX;
 use protocol_base::{Fault, Kind};
@@ -58,7 +59,7 @@ struct Buffer(Arc<Mutex<Vec<u8>>>);
 
 impl Buffer {
     fn lock(&self) -> MutexGuard<'_, Vec<u8>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Takes the content if it has at least `bytes_min` bytes.

@@ -42,13 +42,14 @@ mod provider_store;
 mod provider_queries_test;
 
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
 
 use libp2p::swarm::{ConnectionId, DialError};
 use libp2p::{Multiaddr, PeerId, identify, mdns};
 use lru::LruCache;
 use node_runtime::env::NetEvent;
+use parking_lot::{Mutex, MutexGuard};
 use tracing::debug;
 
 use super::addresses::{best_contact, usable, usable_with_relays, without_peer};
@@ -186,7 +187,6 @@ impl Discovery {
     }
 
     fn overlay_peers(&self) -> MutexGuard<'_, OverlayPeers> {
-        // The table stays consistent even if the lock is poisoned.
-        self.overlay_peers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.overlay_peers.lock()
     }
 }

@@ -4,9 +4,10 @@
 //! applies these limits to the relay's streams.
 
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::net::members::Role;
@@ -50,7 +51,7 @@ impl RelayQuota {
     /// Counts relayed bytes, and returns how long their circuit must pause.
     pub(in crate::net) fn charge(&self, bytes: usize, now: Instant) -> Duration {
         let cost = Duration::from_secs_f64(bytes as f64 / self.bytes_per_second as f64);
-        let mut paid_at = self.paid_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut paid_at = self.paid_at.lock();
         *paid_at = now.max(*paid_at) + cost;
         paid_at.saturating_duration_since(now + BURST)
     }

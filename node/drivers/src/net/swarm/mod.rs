@@ -14,9 +14,10 @@ mod traversal;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::num::NonZeroU8;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc};
 use std::time::{Duration, Instant};
 
+use parking_lot::{Mutex};
 use bytes::Bytes;
 use futures::StreamExt as _;
 use libp2p::core::Transport as _;

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::sync::PoisonError;
 use std::time::{Duration, Instant};
 
 use libp2p::multiaddr::Protocol;
@@ -219,8 +218,7 @@ impl SwarmTask {
 
     /// Publishes this peer's addresses to identify, Kademlia and the cluster, if they have changed.
     pub(super) fn advertise(&mut self) {
-        *self.parts.reach.lock().unwrap_or_else(PoisonError::into_inner) =
-            self.reachability.report();
+        *self.parts.reach.lock() = self.reachability.report();
         let addresses = self.reachability.addresses();
         if addresses == self.advertised {
             return;

@@ -7,7 +7,7 @@ use std::io;
 use std::net::IpAddr;
 use std::num::NonZeroUsize;
 use std::pin::Pin;
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock};
 use std::task::{Context, Poll};
 
 use futures::future::{BoxFuture, FutureExt as _, TryFutureExt as _, select_ok};
@@ -18,6 +18,7 @@ use libp2p::core::transport::{
 use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId, dns};
 use lru::LruCache;
+use parking_lot::Mutex;
 
 use crate::net::addresses::without_peer;
 use crate::net::resolver;
@@ -39,16 +40,12 @@ pub(in crate::net) fn numeric(address: &Multiaddr) -> Option<Multiaddr> {
     if !is_named(address) {
         return Some(address.clone());
     }
-    let ip = *lock(&REACHED).get(&without_peer(address.clone()))?;
+    let ip = *REACHED.lock().get(&without_peer(address.clone()))?;
     address.replace(0, |_| Some(ip.into()))
 }
 
 pub(in crate::net) fn is_named(address: &Multiaddr) -> bool {
     matches!(address.iter().next(), Some(Protocol::Dns(_) | Protocol::Dns4(_) | Protocol::Dns6(_)))
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Clones share the inner transport, so that a dial can start after its lookup.
@@ -71,7 +68,7 @@ impl WithNames {
         v6.truncate(if matches!(host, Some(Protocol::Dns4(_))) { 0 } else { ADDRESSES_MAX });
         let dial = |ip: IpAddr| {
             let dial =
-                lock(&self.0).dial(address.replace(0, |_| Some(ip.into()))?, options).ok()?;
+                self.0.lock().dial(address.replace(0, |_| Some(ip.into()))?, options).ok()?;
             Some(dial.map_ok(move |output| (ip, output)))
         };
         let dials: Vec<_> = v6.into_iter().chain(v4).filter_map(dial).collect();
@@ -79,7 +76,7 @@ impl WithNames {
             return Err(io::Error::other(format!("cannot find an address of {name}")));
         }
         let ((ip, output), _) = select_ok(dials).await?;
-        lock(&REACHED).put(without_peer(address.clone()), ip);
+        REACHED.lock().put(without_peer(address.clone()), ip);
         Ok(output)
     }
 }
@@ -95,11 +92,11 @@ impl Transport for WithNames {
         id: ListenerId,
         address: Multiaddr,
     ) -> Result<(), TransportError<io::Error>> {
-        lock(&self.0).listen_on(id, address)
+        self.0.lock().listen_on(id, address)
     }
 
     fn remove_listener(&mut self, id: ListenerId) -> bool {
-        lock(&self.0).remove_listener(id)
+        self.0.lock().remove_listener(id)
     }
 
     fn dial(
@@ -111,7 +108,7 @@ impl Transport for WithNames {
             return Ok(self.clone().dial_name(address, options).boxed());
         }
         if !matches!(address.iter().next(), Some(Protocol::Dnsaddr(_))) {
-            return lock(&self.0).dial(address, options);
+            return self.0.lock().dial(address, options);
         }
         let mut records = dns::tokio::Transport::system(self.clone())
             .map_err(|error| TransportError::Other(io::Error::other(error)))?;
@@ -123,6 +120,6 @@ impl Transport for WithNames {
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<TransportEvent<Self::ListenerUpgrade, io::Error>> {
-        Pin::new(&mut *lock(&self.0)).poll(cx)
+        Pin::new(&mut *self.0.lock()).poll(cx)
     }
 }

@@ -13,13 +13,14 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::num::NonZeroUsize;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use libp2p::core::transport::{DialOpts, ListenerId, Transport, TransportError, TransportEvent};
 use libp2p::{Multiaddr, PeerId};
 use lru::LruCache;
+use parking_lot::Mutex;
 use protocol_base::address::is_public_ip;
 use protocol_base::limits::PEER_ADDRESSES_MAX;
 
@@ -54,7 +55,7 @@ impl PrivateAddresses {
     }
 
     fn with<T>(&self, peer: PeerId, now: Instant, change: impl FnOnce(&mut History) -> T) -> T {
-        let mut peers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut peers = self.0.lock();
         let unknown = || History {
             worked: BTreeSet::new(),
             announced: BTreeSet::new(),

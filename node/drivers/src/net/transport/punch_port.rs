@@ -6,7 +6,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use libp2p::core::transport::{
@@ -14,6 +14,7 @@ use libp2p::core::transport::{
 };
 use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId};
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::address::is_public_ip;
 
 use crate::net::addresses::{ip_of, is_quic, is_relayed, peer_of};
@@ -43,7 +44,7 @@ pub(in crate::net) struct PunchPorts(Arc<Mutex<State>>);
 
 impl PunchPorts {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Returns the address with which the swarm opens a punch port on `socket`.

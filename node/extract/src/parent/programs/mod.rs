@@ -8,10 +8,11 @@ mod trial;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
+use parking_lot::{Mutex, MutexGuard};
 use protocol_federation::text::Tools;
 use tracing::{info, warn};
 
@@ -277,10 +278,10 @@ impl Programs {
     }
 
     fn sandbox_problem(&self) -> MutexGuard<'_, Option<String>> {
-        self.sandbox_problem.lock().unwrap_or_else(PoisonError::into_inner)
+        self.sandbox_problem.lock()
     }
 
     fn states(&self) -> MutexGuard<'_, BTreeMap<Program, State>> {
-        self.states.lock().unwrap_or_else(PoisonError::into_inner)
+        self.states.lock()
     }
 }

@@ -9,11 +9,11 @@ mod video;
 use std::num::NonZero;
 use std::ops::Range;
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use lru::LruCache;
 use node_runtime::env::StoredFile;
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::limits::{EXTRACT_FILE_BYTES_MAX, EXTRACT_MEMORY_BYTES_MAX};
 use protocol_base::{Cid, Fault, Kind};
 use protocol_federation::text::SkipReason;
@@ -88,7 +88,7 @@ impl Thumbnailer {
     }
 
     fn oversized(&self) -> MutexGuard<'_, LruCache<(Cid, usize), Fault>> {
-        self.oversized.lock().unwrap_or_else(PoisonError::into_inner)
+        self.oversized.lock()
     }
 
     fn job(&self, edge: usize) -> RenderJob<'_> {

@@ -1,12 +1,13 @@
 //! This peer's state for each friend and followed cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use node_runtime::env::{Env, FriendPeers, Net};
 use node_services::meta::Freshness;
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::format::Blob;
 use protocol_base::{ClusterId, Fault, Instant, PeerId, TokenBucket, WallTime};
 use protocol_federation::catalog::Preference;
@@ -151,7 +152,7 @@ impl Default for Links {
 
 impl Links {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Reads the friends and follows, and tells the network and the registry.

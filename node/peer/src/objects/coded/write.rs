@@ -3,13 +3,13 @@
 //! There are no retries and no substitutes: after any failure, the upload replicates the leaf.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::{BoxFuture, try_join_all};
 use node_runtime::env::Env;
 use node_services::calls::{DistributeFragments, Held, MeasureBlock};
+use parking_lot::Mutex;
 use protocol_base::erasure::{Coding, Fragment};
 use protocol_base::fault_injection::Bug;
 use protocol_base::invariant::guard;
@@ -40,7 +40,7 @@ pub(crate) struct DirectState {
 
 impl DirectState {
     pub(crate) fn remember_length(&self, leaf: Cid, bytes_len: u32) {
-        let mut lengths = lock(&self.lengths);
+        let mut lengths = self.lengths.lock();
         if lengths.len() >= LENGTHS_MAX {
             lengths.pop_first();
         }
@@ -48,22 +48,18 @@ impl DirectState {
     }
 
     pub(crate) fn take_length(&self, leaf: &Cid) -> Option<u32> {
-        lock(&self.lengths).remove(leaf)
+        self.lengths.lock().remove(leaf)
     }
 
     fn avoid(&self, now: Instant, peer: PeerId, reason: Kind) {
-        let mut avoided = lock(&self.avoided);
+        let mut avoided = self.avoided.lock();
         avoided.retain(|_, (until, _)| *until > now);
         avoided.insert(peer, (now.after(AVOID_FOR), reason));
     }
 
     fn reason_to_avoid(&self, now: Instant, peer: PeerId) -> Option<Kind> {
-        lock(&self.avoided).get(&peer).filter(|(until, _)| *until > now).map(|(_, kind)| *kind)
+        self.avoided.lock().get(&peer).filter(|(until, _)| *until > now).map(|(_, kind)| *kind)
     }
-}
-
-fn lock<T>(hints: &Mutex<T>) -> MutexGuard<'_, T> {
-    hints.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The fragments to write for one leaf.

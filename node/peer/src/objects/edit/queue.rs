@@ -4,10 +4,11 @@
 //! waits longer than [`QUEUE_TIMEOUT`] proceeds without the lock.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use node_runtime::env::Env;
+use parking_lot::{Mutex, MutexGuard};
 use protocol_metadata::metadata::ObjectName;
 use tokio::sync::OwnedMutexGuard;
 
@@ -22,8 +23,7 @@ pub(crate) struct EditQueues(Arc<Mutex<BTreeMap<ObjectName, ObjectQueue>>>);
 
 impl EditQueues {
     fn queues(&self) -> MutexGuard<'_, BTreeMap<ObjectName, ObjectQueue>> {
-        // No update spans a possible panic, so a poisoned map is still valid.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Waits for the object's lock. Returns `None` on timeout.

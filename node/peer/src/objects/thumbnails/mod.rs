@@ -10,13 +10,14 @@ mod source;
 mod stored;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt;
 use node_parsers::media::{SNIFF_BYTES, sniff};
 use node_runtime::env::{Env, MemoryBudget, StoredFile};
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::{Cid, Fault, Kind};
 use protocol_metadata::metadata::Content;
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
@@ -111,12 +112,12 @@ impl Thumbnails {
     }
 
     fn cache(&self) -> MutexGuard<'_, Cache> {
-        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+        self.cache.lock()
     }
 
     /// Returns the job that other requests for `key` wait for, or else a new one.
     fn job(&self, key: ThumbnailKey) -> Result<Arc<ThumbnailJob>, Fault> {
-        let mut pending = self.pending.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pending = self.pending.lock();
         pending.retain(|_, job| job.strong_count() > 0);
         if let Some(job) = pending.get(&key).and_then(Weak::upgrade) {
             return Ok(job);

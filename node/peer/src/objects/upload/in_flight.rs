@@ -4,10 +4,11 @@
 //! that replica missing and send it again, so it first waits for the earlier write.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use futures::FutureExt as _;
 use futures::future::Shared;
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::{Cid, PeerId};
 use tokio::sync::oneshot;
 
@@ -40,7 +41,7 @@ impl InFlight {
     }
 
     fn writes(&self) -> MutexGuard<'_, Writes> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -4,9 +4,9 @@
 //! replicas. Uploads do not wait for a peer that has been late.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::PeerId;
 use protocol_base::limits::{LATE_COPY_GRACE, LATE_REPLICA_WAIT_MIN};
 
@@ -54,7 +54,7 @@ impl ReplicaLag {
     }
 
     fn streaks(&self) -> MutexGuard<'_, BTreeMap<PeerId, u8>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -5,13 +5,14 @@
 //! writes any of it.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::try_join_all;
 use node_runtime::env::Env;
 use node_services::calls::{GetConversionSpace, SpaceReport};
 use node_services::store::Store;
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::wire::Class;
 use protocol_base::{Fault, Kind, PeerId};
 
@@ -42,7 +43,7 @@ struct SpaceLedger {
 
 impl ConversionSpace {
     fn ledger(&self) -> MutexGuard<'_, SpaceLedger> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Sets the shortage to report, in words that complete "waiting for".

@@ -8,7 +8,7 @@
 //! A pull may stop at any point. Each job still runs afterwards, and retries or reports its own block.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures::StreamExt as _;
@@ -16,6 +16,7 @@ use futures::future::{BoxFuture, join};
 use futures::stream::FuturesOrdered;
 use node_runtime::env::Env;
 use node_services::store::Store;
+use parking_lot::Mutex;
 use protocol_base::erasure::{Coding, StorageClass};
 use protocol_base::limits::{
     REPAIR_BATCH_BLOCKS_MAX, REPAIR_SMALL_BLOCK_BYTES, STORE_QUEUE_BYTES_MAX, UPLOAD_WINDOW_BYTES,
@@ -70,7 +71,7 @@ struct ClassState {
 
 impl PullState {
     fn with<T>(&self, class: StorageClass, call: impl FnOnce(&mut ClassState) -> T) -> T {
-        call(self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(class).or_default())
+        call(self.0.lock().entry(class).or_default())
     }
 
     pub(in crate::repair) fn set_assignment(

@@ -3,12 +3,12 @@
 //! Adjacent records form a *run*, which is one request to the disk. The next run is read while the last is hashed.
 
 use std::convert::Infallible;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::future::join;
 use node_runtime::env::Env;
 use node_services::store::{ScrubBlock, ScrubRun, StoreError, UncheckedFragment};
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::erasure::Fragment;
 use protocol_base::{Cid, Fault, Instant};
 use protocol_blocks::repair::{Budget, BudgetSettings, ScrubSchedule, ScrubSettings, ScrubStage};
@@ -82,11 +82,11 @@ impl<E: Env> Scrubber<E> {
     }
 
     pub(super) fn schedule(&self) -> MutexGuard<'_, ScrubSchedule> {
-        self.schedule.lock().unwrap_or_else(PoisonError::into_inner)
+        self.schedule.lock()
     }
 
     pub(super) fn budget(&self) -> MutexGuard<'_, Budget> {
-        self.budget.lock().unwrap_or_else(PoisonError::into_inner)
+        self.budget.lock()
     }
 
     /// Runs each burst when it is due. Cancel-safe.

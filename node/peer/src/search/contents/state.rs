@@ -1,10 +1,11 @@
 //! The state that content searches share with each other and with the content indexer.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use node_runtime::env::Env;
 use node_services::index::guarded;
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::{Fault, WallTime};
 use protocol_metadata::metadata::{BucketName, ObjectName, Source, SourceError, query};
 use tokio::sync::{Notify, Semaphore};
@@ -69,8 +70,7 @@ impl Default for ContentState {
 
 impl ContentState {
     pub(super) fn status(&self) -> MutexGuard<'_, ContentStatus> {
-        // A poisoned lock still holds consistent data.
-        self.status.lock().unwrap_or_else(PoisonError::into_inner)
+        self.status.lock()
     }
 
     /// Runs a blocking part of a search under the concurrency limit.

@@ -3,10 +3,10 @@
 use std::collections::VecDeque;
 use std::mem;
 use std::num::NonZeroUsize;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use lru::LruCache;
 use node_services::index::EmbeddedDate;
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::Cid;
 use protocol_metadata::metadata::ObjectName;
 use tokio::sync::Notify;
@@ -52,7 +52,7 @@ impl Default for DateQueue {
 
 impl DateQueue {
     fn state(&self) -> MutexGuard<'_, DateQueueState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Asks the reader for the date of a file that was just indexed as pending.

@@ -6,9 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use memchr::{memchr, memmem, memrchr};
+use parking_lot::{Mutex, MutexGuard};
 use tantivy::index::SegmentId;
 use tantivy::schema::Field;
 use tantivy::{Searcher, SegmentReader};
@@ -45,7 +45,7 @@ impl Vocabularies {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Field, Vocabulary>> {
-        self.fields.lock().unwrap_or_else(PoisonError::into_inner)
+        self.fields.lock()
     }
 
     /// Forgets removed segments. A full vocabulary starts again if they added most of its terms.

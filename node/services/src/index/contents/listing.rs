@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::ops::AddAssign;
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use protocol_base::Fault;
 use tantivy::collector::DocSetCollector;
 use tantivy::index::SegmentId;
@@ -148,7 +148,7 @@ impl ContentIndex {
         self.read(|searcher| {
             let weight = query.weight(EnableScoring::disabled_from_searcher(searcher))?;
             let is_whole = visible.is_none() && bucket.is_none();
-            let cache = || self.segment_counts.lock().unwrap_or_else(PoisonError::into_inner);
+            let cache = || self.segment_counts.lock();
             let mut by_segment = BTreeMap::new();
             for segment in searcher.segment_readers() {
                 let key = (segment.segment_id(), segment.num_deleted_docs());

@@ -1,7 +1,8 @@
 //! Tests the watch channel's wake order, change detection and closing.
 
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc};
 
+use parking_lot::{Mutex};
 use futures::FutureExt;
 use openraft::async_runtime::watch::WatchSender;
 
@@ -18,7 +19,7 @@ async fn waiters_wake_in_the_order_in_which_they_began_to_wait() {
             let woken = Arc::clone(&woken);
             tasks.spawn_local(async move {
                 receiver.next().await.unwrap();
-                woken.lock().unwrap().push(number);
+                woken.lock().push(number);
             });
         }
         let send = async {
@@ -27,7 +28,7 @@ async fn waiters_wake_in_the_order_in_which_they_began_to_wait() {
         };
         tasks.run_until(send).await;
         tasks.await;
-        assert_eq!(*woken.lock().unwrap(), (0..count).collect::<Vec<_>>());
+        assert_eq!(*woken.lock(), (0..count).collect::<Vec<_>>());
     }
 }
 

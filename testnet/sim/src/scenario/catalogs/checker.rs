@@ -4,9 +4,10 @@
 //! faults stop.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use protocol_base::ClusterId;
 use protocol_base::limits::LIST_ROWS_MAX;
 use protocol_metadata::metadata::query;
@@ -14,7 +15,6 @@ use protocol_metadata::metadata::query;
 use super::super::cluster::{Cluster, Host};
 use super::clients::read;
 use crate::World;
-use crate::lock::lock;
 use crate::properties::Property;
 
 /// The polling interval, which is close to the daemon's commit interval.
@@ -76,7 +76,7 @@ impl CatalogChecker {
         loop {
             for (copy_id, host, id) in self.pairs() {
                 let Ok(current) = host.entries_of(id) else { continue };
-                let mut all = lock(&self.copies);
+                let mut all = self.copies.lock();
                 let copy = all.entry(copy_id).or_default();
                 // After a power cut, a peer may have lost the whole catalog and will fetch it
                 // again.

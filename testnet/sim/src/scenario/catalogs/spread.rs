@@ -5,11 +5,12 @@
 //! has. Finally the origin narrows its audience, after which nobody may pass its catalog on.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use node_runtime::env::{Env as _, GuestProtocol, Net as _};
+use parking_lot::Mutex;
 use protocol_base::format::Blob;
 use protocol_base::{ClusterId, PeerId, Prng};
 use protocol_federation::catalog::{
@@ -24,7 +25,6 @@ use super::checker::published_by;
 use super::clients::{OBJECTS, call, propose, put, set_public};
 use super::friends::{Home, link};
 use crate::CrashKind;
-use crate::lock::lock;
 use crate::net::Tamperer;
 use crate::properties::Property;
 
@@ -63,9 +63,9 @@ impl Liar {
         let request = CopyRequest::from_overlay(&OverlayRequest::decode(request).ok()?).ok()??;
         let mut copy = CopyResponse::from_overlay(&OverlayResponse::decode(response).ok()?)?;
         let kind = (request.cluster, request.range.is_some());
-        let first = lock(&self.first).entry(kind).or_insert_with(|| response.clone()).clone();
+        let first = self.first.lock().entry(kind).or_insert_with(|| response.clone()).clone();
         let (.., lie) =
-            lock(&self.lie).filter(|it| (it.0, it.1) == (responder, request.cluster))?;
+            self.lie.lock().filter(|it| (it.0, it.1) == (responder, request.cluster))?;
         if let Lie::Replay = lie {
             return Some(first);
         }
@@ -109,7 +109,7 @@ pub(super) async fn run(
     let mut lies = [Lie::Omit, Lie::Add, Lie::Replace, Lie::Replay];
     prng.shuffle(&mut lies);
     for (round, lie) in (0..).zip(lies) {
-        *lock(&liar.lie) = Some((lying.machine.peer(), run.origin.id, lie));
+        *liar.lie.lock() = Some((lying.machine.peer(), run.origin.id, lie));
         pairs(&holder).into_iter().for_each(|(one, other)| network.cut(world, one, other));
         let name = object_name(&format!("round {round}"));
         put(&source, name, Bytes::from_static(b"new"), true).await.then_some(())?;

@@ -5,11 +5,12 @@
 //! it proves nothing by itself: the checks validate each change by independent rules.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
 use node_services::meta::{Observed, Observer};
+use parking_lot::Mutex;
 use protocol_base::erasure::StorageClass;
 use protocol_base::{Cid, OwnerId, WallTime};
 use protocol_metadata::metadata::{
@@ -25,7 +26,6 @@ use super::view::{Times, View, conversions, upload_of};
 use super::webhooks::Notice;
 use super::witness;
 use super::workload::Workload;
-use crate::lock::lock;
 use crate::properties::Property;
 use crate::scenario::cluster::{Cluster, Host};
 use crate::scenario::holdings::Holding;
@@ -114,7 +114,7 @@ impl Ledger {
     }
 
     fn apply(&self, index: u64, bytes: &[u8]) -> anyhow::Result<()> {
-        let inner = &mut *lock(&self.inner);
+        let inner = &mut *self.inner.lock();
         if index < inner.next_index {
             return Ok(());
         }
@@ -237,12 +237,12 @@ impl Ledger {
     }
 
     pub(super) fn disk_lost(&self) {
-        let inner = &mut *lock(&self.inner);
+        let inner = &mut *self.inner.lock();
         inner.disk_lost_at = Some(inner.next_index);
     }
 
     pub(super) fn index_rebuilt(&self, host: &Host) {
-        let inner = &mut *lock(&self.inner);
+        let inner = &mut *self.inner.lock();
         inner.rebuilds.insert(host.number, inner.next_index);
     }
 
@@ -267,7 +267,7 @@ impl Ledger {
     /// Continues from recovered metadata, whose last entry is `index`. It must equal the history up
     /// to `base`, unless the survivor `has_tail`: entries that it had not applied.
     pub(super) fn recovered(&self, state: State, index: u64, base: u64, has_tail: bool) {
-        let inner = &mut *lock(&self.inner);
+        let inner = &mut *self.inner.lock();
         let view = match View::read(&state) {
             Ok(view) => view,
             Err(error) => return self.record_violation(Property::Sound, error.to_string()),
@@ -304,11 +304,11 @@ impl Ledger {
     }
 
     pub(super) fn has_single_copies(&self) -> bool {
-        !query::single_copies(&lock(&self.inner).state).is_ok_and(|marks| marks.is_empty())
+        !query::single_copies(&self.inner.lock().state).is_ok_and(|marks| marks.is_empty())
     }
 
     pub(super) fn is_unrecoverable(&self, upload: OwnerId) -> bool {
-        lock(&self.inner).unrecoverable.contains(&upload)
+        self.inner.lock().unrecoverable.contains(&upload)
     }
 
     /// Returns whether the metadata still lists an unrecoverable upload.
@@ -317,44 +317,44 @@ impl Ledger {
     }
 
     pub(super) fn expected_notices(&self) -> Vec<(u64, Notice)> {
-        lock(&self.inner).notices.clone()
+        self.inner.lock().notices.clone()
     }
 
     /// Returns the current metadata.
     pub(super) fn view(&self) -> Arc<View> {
-        Arc::clone(&lock(&self.inner).latest().view)
+        Arc::clone(&self.inner.lock().latest().view)
     }
 
     /// Returns the recent states by timestamp.
     pub(super) fn timeline(&self) -> Timeline {
-        lock(&self.inner).latest().times.timeline.clone()
+        self.inner.lock().latest().times.timeline.clone()
     }
 
     /// Returns the number of changes so far.
     pub(super) fn position(&self) -> usize {
-        lock(&self.inner).history.len() - 1
+        self.inner.lock().history.len() - 1
     }
 
     /// Returns whether a condition held at `position` or at any time since.
     pub(super) fn held_since(&self, position: usize, condition: impl Fn(&View) -> bool) -> bool {
-        lock(&self.inner).history.iter().skip(position).any(|snapshot| condition(&snapshot.view))
+        self.inner.lock().history.iter().skip(position).any(|snapshot| condition(&snapshot.view))
     }
 
     /// Records the bytes that a client stored under a root.
     pub(super) fn record_content(&self, root: Cid, bytes: Bytes) {
-        lock(&self.inner).contents.insert(root, bytes);
+        self.inner.lock().contents.insert(root, bytes);
     }
 
     pub(super) fn content(&self, root: &Cid) -> Option<Bytes> {
-        lock(&self.inner).contents.get(root).cloned()
+        self.inner.lock().contents.get(root).cloned()
     }
 
     pub(super) fn count(&self, name: &'static str) {
-        *lock(&self.inner).counts.entry(name).or_default() += 1;
+        *self.inner.lock().counts.entry(name).or_default() += 1;
     }
 
     pub(super) fn counts(&self) -> BTreeMap<&'static str, u64> {
-        lock(&self.inner).counts.clone()
+        self.inner.lock().counts.clone()
     }
 
     pub(super) fn record_violation(&self, property: Property, detail: String) {

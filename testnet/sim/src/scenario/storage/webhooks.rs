@@ -1,11 +1,11 @@
 //! An unreliable receiver of bucket notifications, and the check that it gets every committed change.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use node_runtime::env::WebhookClient;
+use parking_lot::Mutex;
 use protocol_base::Prng;
 use protocol_metadata::metadata::notification::{
     Authorization, BACKLOG_DEFAULT, NotificationOp, Rule, SignedRequest, Webhook, WebhookName,
@@ -17,7 +17,6 @@ use serde_json::Value;
 use super::client::bucket;
 use super::incidents::Site;
 use crate::clock::Clock;
-use crate::lock::lock;
 use crate::properties::Property;
 use crate::rng::nanos;
 use crate::scenario::cluster::Cluster;
@@ -71,7 +70,7 @@ impl Receiver {
 
     /// Returns the response, or `None` if it is lost.
     fn handle(&self, name: &WebhookName, body: &str) -> Option<Result<u16, String>> {
-        let (state, now) = (&mut *lock(&self.state), self.clock.nanos());
+        let (state, now) = (&mut *self.state.lock(), self.clock.nanos());
         let fault = if state.is_reliable { u64::MAX } else { state.prng.below(40) };
         if fault == 0 {
             let length = Duration::from_millis(state.prng.below(8_000));
@@ -106,7 +105,7 @@ impl WebhookClient for Receiver {
         request: SignedRequest,
     ) -> BoxFuture<'a, Result<u16, String>> {
         Box::pin(async move {
-            let latency = Duration::from_millis(lock(&self.state).prng.below(20));
+            let latency = Duration::from_millis(self.state.lock().prng.below(20));
             self.clock.sleep(latency).await;
             let sent = request.headers.iter().find(|(name, _)| *name == "authorization");
             if sent.map(|(_, value)| Authorization::new(value.clone()))
@@ -172,7 +171,7 @@ pub(super) async fn populate(cluster: &Cluster) -> bool {
 
 /// Waits until the receiver, which now works, has every change that a rule selected.
 pub(super) async fn audit(site: &Site, receiver: &Receiver) {
-    lock(&receiver.state).is_reliable = true;
+    receiver.state.lock().is_reliable = true;
     let mut missing = site.ledger.expected_notices();
     let is_vacuous = missing.is_empty();
     for _ in 0..DELIVERY_SECONDS_MAX {
@@ -180,14 +179,14 @@ pub(super) async fn audit(site: &Site, receiver: &Receiver) {
         let view = site.ledger.view();
         missing.retain(|(id, notice)| {
             view.webhooks.get(&notice.webhook) == Some(id)
-                && !lock(&receiver.state).received.contains(notice)
+                && !receiver.state.lock().received.contains(notice)
         });
         if missing.is_empty() {
             break;
         }
         site.run_for(Duration::from_secs(1)).await;
     }
-    lock(&receiver.state).is_reliable = false;
+    receiver.state.lock().is_reliable = false;
     if let Some((_, first)) = missing.first() {
         let detail = format!("{} changes were never delivered, first {first:?}", missing.len());
         site.ledger.record_violation(Property::Delivered, detail);
