@@ -1,4 +1,4 @@
-"""Runs one suite of end-to-end tests, or one measurement. `run.py SUITE --help` describes it.
+"""Runs one suite of end-to-end tests. `run.py SUITE --help` describes it.
 
 Exits with 1 if a test failed, or else with 77 if one was skipped. E2E_TIMEOUT_S limits each wait (default: 600).
 """
@@ -27,12 +27,10 @@ SUITES = {
     "swarm": "swarm.suite",
     "experiments": "experiments.suite",
     "arm64": "machines.arm64",
-    "mount-speed": "measure.mount_speed",
-    "silent-socket": "measure.silent_socket",
-    "swarm-cost": "measure.swarm_cost",
-    "sync-speed": "measure.sync_speed",
-    "text-recall": "measure.text_recall",
-    "thumbnail-memory": "measure.thumbnail_memory",
+    "silent-socket": "limits.silent_socket",
+    "text-recall": "limits.text_recall",
+    "thumbnail-memory": "limits.thumbnail_memory",
+    "sync-bench": "sync_bench.speed",
 }
 
 if __name__ == "__main__":

@@ -6,10 +6,9 @@ import time
 from argparse import Namespace
 from unittest import SkipTest
 
-from measure.swarm_cost import bytes_by_socket, cpu_ms
-
 from experiments.fixture import MeasuredCluster, trial
 from experiments.results import Lines, Result, by_size, column
+from experiments.usage import bytes_by_socket, cpu_ms
 
 QUESTION = "What does an idle peer cost?"
 GRAPHS = ["idle-cpu", "idle-bytes"]

@@ -14,10 +14,10 @@ from harness.files import MIB, random_bytes
 from harness.links import LinkedPeer, Switch
 from harness.processes import Scope, wait_until
 from harness.segments import leaves
-from measure.swarm_cost import cpu_ms
 
 from experiments.fixture import REPLICAS, MeasuredCluster, held_by, progress, trial
 from experiments.results import Lines, Result, by_size, column, number, ratio, span
+from experiments.usage import cpu_ms
 
 QUESTION = "Does each further peer add throughput?"
 PHASES = {"upload": "All upload", "download": "All download different files", "one-file": "All download one file"}

@@ -46,6 +46,12 @@ enum Bench {
     },
     /// CPU time and work of each Raft command in its worst case.
     Commands,
+    /// Two-way sync from a laptop through a server to a desktop, compared with Syncthing. Run it in the repository's root.
+    Sync {
+        /// The options of the workload, which `-- --help` lists.
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        options: Vec<String>,
+    },
 }
 
 impl BenchArgs {
@@ -55,7 +61,7 @@ impl BenchArgs {
         match &self.bench {
             Bench::Compare(options) => options.sync_ms.is_some(),
             Bench::Links { .. } => true,
-            Bench::Commands => false,
+            Bench::Commands | Bench::Sync { .. } => false,
         }
     }
 
@@ -92,6 +98,14 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         Bench::Commands => {
             let measured = raft_commands::run()?;
             (args.render(&measured, &measured.table())?, true)
+        }
+        // It drives the same synced folders as the suites in `testnet/e2e`, and prints its own table.
+        Bench::Sync { options } => {
+            let program = args.shoald.clone().map_or_else(std::env::current_exe, Ok)?;
+            let mut workload = std::process::Command::new("python3");
+            workload.args(["testnet/e2e/run.py", "sync-bench"]).arg(program.with_file_name(""));
+            let status = workload.args(options).env("TMPDIR", scratch.path()).status();
+            return Ok(status.context("cannot run python3")?.success());
         }
     };
     writeln!(out, "{}", report.trim_end())?;

@@ -16,7 +16,7 @@ from harness.cluster import Cluster
 from harness.processes import memory_mib, run
 from harness.suite import Suite, absolute_path
 
-from measure import small_machine
+from limits import small_machine
 
 # The daemon's budgets for source files and for decoding, and the limit of one child process.
 DAEMON_GROWTH_MIB_MAX = 32 + 128

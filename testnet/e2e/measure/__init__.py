@@ -1,1 +1,0 @@
-"""Measurements for the benchmarks page."""
