@@ -15,7 +15,7 @@ scope_of() { # STEP
 # Runs a command on the files in a scope that Git does not ignore, and hashes its output.
 hash_of() { # SCOPE COMMAND...
     local paths=(.)
-    [ "$1" = all ] || paths+=(':!'{docs,README.md,CHANGELOG.md,.github,testnet/{e2e,browser,guides}})
+    [ "$1" = all ] || paths+=(':!'{docs,README.md,CHANGELOG.md,.github,testnet/{e2e,browser,manual}})
     git ls-files -z --cached --others --exclude-standard -- "${paths[@]}" | sort -zu |
         comm -z -23 - <(git ls-files -z --deleted | sort -zu) | xargs -0r "${@:2}" -- | sha256sum
 }

@@ -37,9 +37,9 @@ last_release=10feefb3
 step_format() { cargo fmt --all --check; }
 
 step_shellcheck() {
-    shellcheck --external-sources .ci/run testnet/{lib.sh,build,build-book,demo,edit,local,test,checks/*.sh,check-{docs,install,links}}
-    shellcheck --external-sources testnet/{browser/run,e2e/ipfs/run,fuzz/run}
-    shellcheck --external-sources testnet/{arm64,build-release,source-times,without-sha,guides/{run,context.sh,inline.sh}}
+    shellcheck --external-sources .ci/run testnet/{build-book,demo,local,test,checks/{*.sh,install,links}}
+    shellcheck --external-sources testnet/{browser/run,e2e/ipfs/run,fuzz/run,manual/{check,run-stage,*.sh}}
+    shellcheck --external-sources testnet/tools/{arm64,build,build-release,edit,lib.sh,source-times,without-sha}
     shellcheck --external-sources node/deploy/{package,docker/entrypoint,debian/{postinst,prerm,postrm}}
 }
 
@@ -48,7 +48,7 @@ step_ruff() { "$ruff" check --no-cache --line-length 120 testnet testnet/experim
 # The other Python files are tests.
 step_mypy() {
     "$mypy" --strict --cache-dir /dev/null --follow-imports=silent --untyped-calls-exclude=machines \
-        testnet/e2e/{run.py,experiments,harness,limits,sync_bench} testnet/{experiments,guides}
+        testnet/e2e/{run.py,experiments,harness,limits,sync_bench} testnet/{experiments,manual}
 }
 
 # Runs Prettier, ESLint and TypeScript.
@@ -64,7 +64,7 @@ step_alerts() {
     promtool test rules node/deploy/prometheus/alerts_test.yml
 }
 
-step_links() { testnet/check-links; }
+step_links() { testnet/checks/links; }
 
 # Clippy also checks the code that the build leaves out, except the lines that select jemalloc, which only --full checks.
 step_clippy() { run_cargo clippy --all-targets "${features[@]}" --features shoal-testnet/suites,protocol-base/sha-lanes -- -D warnings; }
@@ -103,7 +103,7 @@ step_build() {
     [ -s "$logs/test-binaries" ] || fail "cargo reported no test binary"
 }
 
-step_releases() { testnet/build-release $last_release shoald shoal >"$logs/release"; }
+step_releases() { testnet/tools/build-release $last_release shoald shoal >"$logs/release"; }
 
 # Passes the result of the releases step to the current one.
 export_releases() {
@@ -261,9 +261,9 @@ step_surfaces() {
     esac
 }
 
-step_manual() { testnet/check-docs "$bin"; }
+step_manual() { testnet/manual/check "$bin"; }
 
-step_install() { testnet/check-install "$bin"; }
+step_install() { testnet/checks/install "$bin"; }
 
 step_browser() {
     export_size

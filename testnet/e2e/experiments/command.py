@@ -96,7 +96,7 @@ def parse_options() -> argparse.Namespace:
 
 def select_build() -> Path:
     with NamedTemporaryFile("r") as answer:
-        script = '. "$1/testnet/lib.sh"; select_build; echo "$bin" >"$2"'
+        script = '. "$1/testnet/tools/lib.sh"; select_build; echo "$bin" >"$2"'
         if status := subprocess.call(["bash", "-c", script, sys.argv[0], REPOSITORY, answer.name]):
             sys.exit(status)
         return Path(answer.read().rstrip("\n"))

@@ -22,7 +22,7 @@ from unittest import SkipTest
 from harness.processes import Scope
 
 SKIPPED = 77
-# The last three are those of `testnet/without-sha`.
+# The last three are those of `testnet/tools/without-sha`.
 KEPT_VARIABLES = ("LD_LIBRARY_PATH", "LD_PRELOAD", "OPENSSL_ia32cap", "GODEBUG")
 Tests = dict[str, Callable[..., Any]]
 

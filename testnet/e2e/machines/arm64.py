@@ -1,6 +1,6 @@
 """Runs an arm64 shoald under qemu-user, with 16 KiB pages, in a cluster with two native peers.
 
-`testnet/arm64` builds it and runs this suite. qemu emulates neither seccomp nor Landlock, so no parser runs.
+`testnet/tools/arm64` builds it and runs this suite. qemu emulates neither seccomp nor Landlock, so no parser runs.
 """
 
 import argparse

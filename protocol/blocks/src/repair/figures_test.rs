@@ -1,5 +1,5 @@
 //! Measures the traffic of inventory comparisons. To print the figures for `docs/internals/benchmarks.md`,
-//! run `./testnet/edit test protocol-blocks repair::figures --include-ignored --nocapture`.
+//! run `./testnet/tools/edit test protocol-blocks repair::figures --include-ignored --nocapture`.
 
 use protocol_base::Prng;
 

@@ -18,7 +18,7 @@ use crate::process;
 /// Storage nodes, and also copies of each object.
 pub(super) const NODES: u8 = 3;
 
-/// The variables through which `testnet/without-sha` applies to every system.
+/// The variables through which `testnet/tools/without-sha` applies to every system.
 const SHA_MASK: [&str; 3] = ["LD_PRELOAD", "OPENSSL_ia32cap", "GODEBUG"];
 
 #[derive(Debug)]

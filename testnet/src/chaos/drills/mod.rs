@@ -17,7 +17,9 @@ use super::context::Ctx;
 fn released_or_skip(ctx: &Ctx) -> anyhow::Result<Option<PathBuf>> {
     let released = std::env::var_os("SHOAL_RELEASED").map(std::path::absolute).transpose()?;
     if released.is_none() {
-        ctx.skip("SHOAL_RELEASED names no released shoald; ./testnet/build-release builds one");
+        ctx.skip(
+            "SHOAL_RELEASED names no released shoald; ./testnet/tools/build-release builds one",
+        );
     }
     Ok(released)
 }

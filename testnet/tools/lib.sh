@@ -4,7 +4,7 @@
 
 set -euo pipefail
 caller_dir=$PWD
-cd "$(dirname "${BASH_SOURCE[0]}")/.."
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 say() { printf '\n\033[1m%s\033[0m\n' "$*"; }
 
@@ -277,7 +277,7 @@ select_build() {
     need_cargo
     bin=$(bin_dir release)
     if is_current "$bin/shoald" && is_current "$bin/shoal"; then return; fi
-    [ ! -e "$bin/shoald" ] || echo "The optimised build is out of date, so the demo's is used. ./testnet/build updates it."
+    [ ! -e "$bin/shoald" ] || echo "The optimised build is out of date, so the demo's is used. ./testnet/tools/build updates it."
     build_demo
 }
 

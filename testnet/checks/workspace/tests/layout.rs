@@ -36,7 +36,7 @@ const IMPORTERS: &[(&str, &[&str])] = &[
 
 /// Returns the relative path and the code of each source file, without comments and tests.
 fn sources(package: &str) -> Vec<(String, String)> {
-    let root = Path::new("../..").join(package).join("src");
+    let root = Path::new("../../..").join(package).join("src");
     let (mut pending, mut sources) = (vec![root.clone()], Vec::new());
     while let Some(path) = pending.pop() {
         let name = path.strip_prefix(&root).expect("below the root").display().to_string();
@@ -155,7 +155,7 @@ fn the_client_makes_system_specific_calls_only_in_its_platform_module() {
 
 #[test]
 fn the_product_and_its_tests_build_without_testnet() {
-    let root = Path::new("../..");
+    let root = Path::new("../../..");
     for top in ["protocol", "node", "cli"].map(|name| root.join(name)) {
         let nested = fs::read_dir(&top).unwrap().map(|entry| entry.unwrap().path());
         for path in nested.chain([top]).map(|it| it.join("Cargo.toml")).filter(|it| it.exists()) {

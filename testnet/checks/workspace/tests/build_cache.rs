@@ -26,7 +26,7 @@ impl Checkouts {
             .unwrap();
         let output = Command::new("sh")
             .args(["-ec", &format!("exec 2>&1; git init -q; git add .; {script}")])
-            .arg(fs::canonicalize("../source-times").unwrap())
+            .arg(fs::canonicalize("../../tools/source-times").unwrap())
             .env("CARGO_TARGET_DIR", self.0.join("target"))
             .current_dir(dir)
             .output()
@@ -68,7 +68,7 @@ fn a_clone_ignores_the_record_after_an_unrecorded_build() {
 fn no_source_compiles_in_the_path_of_its_checkout() {
     let forbidden = concat!("env!(\"CARGO_MANIFEST", "_DIR\")");
     let mut pending =
-        Vec::from(["protocol", "node", "cli", "testnet"].map(|it| Path::new("../..").join(it)));
+        Vec::from(["protocol", "node", "cli", "testnet"].map(|it| Path::new("../../..").join(it)));
     while let Some(path) = pending.pop() {
         if path.is_dir() && !path.ends_with("target") && !path.ends_with("node_modules") {
             pending.extend(fs::read_dir(&path).unwrap().map(|entry| entry.unwrap().path()));

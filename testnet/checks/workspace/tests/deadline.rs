@@ -8,7 +8,7 @@ use std::{env, fs, thread};
 /// Runs two steps in one lane. The first leaves a process behind, and runs the `sample` tests.
 const RUN: &str = r#"
 set -euo pipefail
-for file in steps deadline schedule; do . "../checks/$file.sh"; done
+for file in steps deadline schedule; do . "../$file.sh"; done
 logs=$1 full=false resumes=false queue=(hangs passes)
 printf 'samples\tCargo.toml\t%s\n' "$0" >"$logs/test-binaries"
 step_hangs() {
