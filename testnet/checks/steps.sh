@@ -2,8 +2,8 @@
 # If parts_NAME exists, it lists the step's parts. Each part then runs alone, as NAME:PART, and has its own result.
 # shellcheck shell=bash disable=SC2034,SC2154
 
-basic_steps=(build tests scenarios simulation)
-ci_steps=(format shellcheck ruff mypy eslint alerts links clippy surfaces)
+basic_steps=(build tests simulation)
+ci_steps=(format shellcheck ruff mypy eslint alerts links clippy process_tests scenarios surfaces)
 extended_steps=(long_tests sha_lanes more_scenarios more_simulation bugs manual browser commands s3 webdav davfs2 mount two_way acme https findings friends swarm experiments)
 full_steps=(releases upgrade deny rustdoc models fuzz ipfs install home applications oidc hundred)
 
@@ -11,8 +11,8 @@ steps_without_binaries=(format shellcheck ruff mypy eslint alerts links clippy s
 
 # These lanes run at once. Their steps mostly wait for daemons. More lanes would starve healthy peers until they appear dead.
 lanes=(
-    "tests long_tests surfaces findings swarm webdav davfs2 mount acme install ipfs oidc"
-    "browser surfaces commands s3 scenarios more_scenarios https upgrade home friends applications"
+    "tests process_tests long_tests surfaces findings swarm webdav davfs2 mount acme install ipfs oidc"
+    "browser surfaces process_tests commands s3 scenarios more_scenarios https upgrade home friends applications"
     "scenarios more_scenarios two_way manual s3 mount webdav davfs2 acme https findings friends swarm"
 )
 # These steps only compute and have no timeouts of their own. They run at the lowest priority, so that they cannot starve the others.
@@ -145,8 +145,18 @@ binaries_with() { # TEST_ARGUMENT...
     done <"$logs/test-binaries"
 }
 
-parts_tests() { binaries_with; }
-step_tests() { run_rust_tests "$1"; }
+# One group of tests with real daemons for each interface: the HTTP API, S3, WebDAV, the IPFS gateway, websites, links,
+# the console's sessions and the CLI. The step process_tests runs the others.
+interface_tests=(api::{objects,s3,dav::files,gateway,websites,visitors,sessions}:: daemon::login::)
+
+parts_tests() { binaries_with | grep -vx cli-tests; }
+step_tests() {
+    if [ "$1" = node-tests ]; then run_rust_tests "$1" "${interface_tests[@]}"; else run_rust_tests "$1"; fi
+}
+
+# The scenarios have unit tests of their own, which the default build leaves out.
+parts_process_tests() { echo node-tests cli-tests shoal_testnet; }
+step_process_tests() { run_rust_tests "$1" "${interface_tests[@]/#/--skip=}"; }
 
 # A test is ignored if it is long or needs another program.
 long_tests=(--ignored --skip full_only_)

@@ -226,6 +226,8 @@ select_rocksdb() {
 # Installs the build tools, and selects the profile of run_cargo.
 prepare_build() { # PROFILE
     profile=$1
+    # Incremental compilation slows a first build down. `edit` turns it on, for the builds that follow a change.
+    export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-0}
     need_cargo
     need_programs c++:g++ make:make
     have_libclang || install_packages libclang-dev clang
