@@ -3,7 +3,7 @@
 # shellcheck shell=bash disable=SC2034,SC2154
 
 basic_steps=(build tests simulation)
-ci_steps=(format shellcheck ruff mypy eslint alerts links clippy process_tests scenarios surfaces)
+ci_steps=(format shellcheck ruff mypy eslint alerts links clippy api_types process_tests scenarios surfaces)
 extended_steps=(long_tests sha_lanes more_scenarios more_simulation bugs manual browser commands s3 webdav davfs2 mount two_way acme https findings friends swarm experiments)
 full_steps=(releases upgrade deny rustdoc models fuzz ipfs install home applications oidc hundred)
 
@@ -12,7 +12,7 @@ steps_without_binaries=(format shellcheck ruff mypy eslint alerts links clippy s
 # These lanes run at once. Their steps mostly wait for daemons. More lanes would starve healthy peers until they appear dead.
 lanes=(
     "tests process_tests long_tests surfaces findings swarm webdav davfs2 mount acme install ipfs oidc"
-    "browser surfaces process_tests commands s3 scenarios more_scenarios https upgrade home friends applications"
+    "browser api_types surfaces process_tests commands s3 scenarios more_scenarios https upgrade home friends applications"
     "scenarios more_scenarios two_way manual s3 mount webdav davfs2 acme https findings friends swarm"
 )
 # These steps only compute and have no timeouts of their own. They run at the lowest priority, so that they cannot starve the others.
@@ -54,6 +54,9 @@ step_mypy() {
 # Runs Prettier, ESLint and TypeScript.
 parts_eslint() { echo browser e2e/ipfs e2e/s3/javascript; }
 step_eslint() { npm --prefix "testnet/$1" run --silent check; }
+
+# The console's types must be those of this build's API, which step_eslint then checks the console against.
+step_api_types() { CONSOLE_BIN_DIR=$bin node testnet/browser/support/api-types.js; }
 
 step_alerts() {
     # The configurations name a token and a certificate, which an operator puts beside them.

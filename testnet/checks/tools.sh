@@ -29,7 +29,7 @@ install_tools() {
         programs+=(systemd-nspawn:systemd-container certutil:libnss3-tools dpkg-shlibdeps:dpkg-dev)
         need_machine_tree
     fi
-    if selected eslint s3; then programs+=(node:nodejs npm:npm); fi
+    if selected eslint api_types s3; then programs+=(node:nodejs npm:npm); fi
     if uses_browser; then programs+=(node:nodejs npm:npm "${CHROMIUM:-chromium}:chromium"); fi
     if selected browser surfaces && [ -z "${CHROMIUM:-}" ]; then programs+=(chromium-headless-shell:chromium-headless-shell); fi
     if selected manual; then programs+=(wg:wireguard-tools qrencode:qrencode); fi
@@ -54,7 +54,7 @@ install_tools() {
         # Without Kubo, its test is skipped.
         have ipfs || install_conda "$kubo" kubo=0.40 || true
     fi
-    if selected eslint || uses_browser; then need_node_modules testnet/browser; fi
+    if selected eslint api_types || uses_browser; then need_node_modules testnet/browser; fi
     if selected eslint; then need_node_modules testnet/e2e/ipfs; fi
     if selected eslint s3; then need_node_modules testnet/e2e/s3/javascript; fi
     if selected s3 surfaces; then need_boto3; need_nginx; fi

@@ -2,7 +2,7 @@
 
 import { PAGE_ROWS, apiUrl, request } from "./client.js";
 
-/** @import { Account, BrowserSession, Given, Group, Invitation } from "./accounts.js" */
+/** @import { Account, BrowserSession, Given, Group, Invitation } from "./types.js" */
 /** @import { AuditRecord, DisplayNames, Grant, NewToken, PageOf, Quota, Token, User } from "./types.js" */
 
 /** Precedes a group's name wherever a grant names a user. */

@@ -2,15 +2,7 @@
 
 import { apiUrl, request } from "./client.js";
 
-/**
- * @typedef {object} AlertReceiver
- * @property {string} id
- * @property {string} format
- * @property {string} label
- * @property {string | null} error
- * @property {string | null} notice What the receiver cannot report.
- * @property {{ machine: string, is_sent: boolean | null }[]} [tests]
- */
+/** @typedef {import("./types.js").AlertReceiver} AlertReceiver */
 
 /**
  * @param {AbortSignal} [signal]

@@ -4,7 +4,7 @@ import { withQuery } from "../lib/routes.js";
 import { readStored, store } from "../lib/storage.js";
 import { apiUrl, request } from "./client.js";
 
-/** @import { OidcIdentity, OidcOffer, OidcSettings, ProviderChanges } from "./oidc-types.js" */
+/** @import { OidcIdentity, OidcOffer, OidcSettings, ProviderChanges } from "./types.js" */
 
 const RETURN_KEY = "shoal-oidc-return";
 const RETRY_KEY = "shoal-oidc-retry";

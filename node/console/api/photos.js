@@ -2,15 +2,7 @@
 
 import { apiUrl, request } from "./client.js";
 
-/**
- * @typedef {object} Photo
- * @property {string} bucket
- * @property {string} key
- * @property {string} cid
- * @property {number} size
- * @property {string} content_type
- * @property {string} taken The camera's local time, without a zone.
- */
+/** @typedef {import("./types.js").Photo} Photo */
 
 /** The most photos that a peer returns at once. */
 export const PHOTO_ROWS_MAX = 1000;

@@ -2,22 +2,7 @@
 
 import { PAGE_ROWS, allPages, apiUrl, request } from "./client.js";
 
-/**
- * @typedef {object} Share
- * @property {string} id
- * @property {"file" | "folder" | "drop_box"} kind
- * @property {string} bucket
- * @property {string} key
- * @property {string | null} path Null for another user's link.
- * @property {string} creator
- * @property {string} label
- * @property {string} created
- * @property {string | null} expires
- * @property {boolean} password
- * @property {boolean} fixed Whether it serves only the content that its file had at first.
- * @property {"active" | "expired" | "denied" | "blocked" | "missing" | "ended" | "full"} state
- * @property {{ bytes: number, files: number, max_bytes: number, max_files: number } | null} upload
- */
+/** @typedef {import("./types.js").Share} Share */
 
 /**
  * With `key`, lists the links that name it or let visitors read it.

@@ -2,18 +2,7 @@
 
 import { apiUrl, request } from "./client.js";
 
-/**
- * @typedef {object} WebhookStatus
- * @property {string} url
- * @property {string | null} ca_cert
- * @property {number} batch_size
- * @property {number} max_backlog
- * @property {number} rules
- * @property {number} delivered
- * @property {number} backlog
- * @property {number} dropped
- * @property {string | null} error
- */
+/** @typedef {import("./types.js").WebhookStatus} WebhookStatus */
 
 /** @typedef {{ name: string, arn: string, status: WebhookStatus | null }} Webhook Only administrators get the status. */
 /** @typedef {{ url?: string, ca_cert?: string, authorization?: string, batch_size?: number, max_backlog?: number }} WebhookSettings */

@@ -35,7 +35,7 @@ import { inviteAgainDialog, resetPasswordDialog } from "./admin/invite.js";
 import { quotaCard } from "./admin/quota.js";
 import { singleSignOn } from "./oidc/account.js";
 
-/** @import { Account, BrowserSession } from "../api/accounts.js" */
+/** @import { Account, BrowserSession } from "../api/types.js" */
 
 /** @type {import("../lib/routes.js").Page} */
 export function accountPage(params, signal) {

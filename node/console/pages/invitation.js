@@ -44,7 +44,7 @@ export function invitationPage(params, signal) {
       <a href="#/files">Go to sign-in</a>
     </div>`;
 
-  /** @param {import("../api/accounts.js").Invitation} invitation */
+  /** @param {import("../api/types.js").Invitation} invitation */
   const fields = ({ user, expires }) =>
     html`<div class="stack">
       <h1>${isReset ? "Reset your password" : "Welcome to Shoal"}</h1>

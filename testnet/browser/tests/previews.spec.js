@@ -47,10 +47,7 @@ test("text keeps its letters and layout in every common encoding", async ({ ui }
   await ui.inspect("preview-encoding");
 });
 
-test("Unicode needs no choice, and another encoding can be changed", async ({
-  ui,
-  page,
-}) => {
+test("Unicode needs no choice, and another encoding can be changed", async ({ ui, page }) => {
   const show = await previewer(ui, "unindexed", false);
   const encoding = page.getByLabel("Encoding");
   for (const codec of ["utf_8", "utf_8_sig", "utf_16"]) {

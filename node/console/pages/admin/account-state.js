@@ -7,7 +7,7 @@ import { formDialog, infoDialog } from "../../ui/dialog.js";
 import { loaded, notice, titledList } from "../../ui/elements.js";
 import { field } from "../../ui/forms.js";
 
-/** @import { Given } from "../../api/accounts.js" */
+/** @import { Given } from "../../api/types.js" */
 
 /** @param {Given} given */
 function describe({ kind, bucket, key, recipient }) {

@@ -31,7 +31,7 @@ import { icon } from "../../ui/icons.js";
 import { table } from "../../ui/table.js";
 import { ACCESS_LABELS } from "../shared/people.js";
 
-/** @import { Group } from "../../api/accounts.js" */
+/** @import { Group } from "../../api/types.js" */
 
 /** @param {string} name */
 function openGrants(name) {

@@ -14,7 +14,7 @@ import { deleteUserDialog, disableDialog, enableDialog, handOverDialog } from ".
 import { inviteDialog } from "./invite.js";
 import { newTokenDialog } from "./tokens.js";
 
-/** @import { Account } from "../../api/accounts.js" */
+/** @import { Account } from "../../api/types.js" */
 
 /** @type {import("../../lib/routes.js").Page} */
 export function usersPage(_params, signal) {

@@ -9,8 +9,8 @@ import { formDialog } from "../../ui/dialog.js";
 import { button, card, facts, loaded, userText } from "../../ui/elements.js";
 import { passwordField } from "../../ui/passwords.js";
 
-/** @import { Account } from "../../api/accounts.js" */
-/** @import { OidcIdentity, OidcOffer } from "../../api/oidc-types.js" */
+/** @import { Account } from "../../api/types.js" */
+/** @import { OidcIdentity, OidcOffer } from "../../api/types.js" */
 
 const TITLE = "Single sign-on";
 

@@ -19,8 +19,8 @@ import {
 import { checkbox, copyField, field, select, sizeField } from "../../ui/forms.js";
 import { table } from "../../ui/table.js";
 
-/** @import { Group } from "../../api/accounts.js" */
-/** @import { GroupMapping, OidcProvider, OidcSettings } from "../../api/oidc-types.js" */
+/** @import { Group } from "../../api/types.js" */
+/** @import { GroupMapping, OidcProvider, OidcSettings } from "../../api/types.js" */
 
 const DAY_MS = 86_400_000;
 const EVERYONE = "Admit everyone who has an account at the provider";

@@ -68,7 +68,7 @@ export function clusterLabel({ id, name }, friends) {
 
 /**
  * Cluster names are not unique, so part of the id is shown too.
- * @param {SearchedCluster} cluster
+ * @param {import("../../api/types.js").ClusterName} cluster
  * @param {Friend[]} friends
  */
 function link(cluster, friends) {
