@@ -27,6 +27,9 @@ pub struct Object {
     pub tags: BTreeMap<String, String>,
     /// Time at which this version was written (RFC 3339).
     pub modified: String,
+    /// Time at which its content was saved, if a move wrote this version (RFC 3339); otherwise omitted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub saved: Option<String>,
     /// Whether the object is published to other clusters and as a public link.
     #[serde(default)]
     pub public: bool,

@@ -92,14 +92,15 @@ impl Tree<'_> {
         let Some(found) = &object else {
             return Ok(DavEntry::implicit(path, self.rights.bucket().created));
         };
-        let ObjectName { bucket, key } = path.object()?;
-        let attributes = s3::query::attributes(self.state, &bucket, &key, found.version)?;
+        let name = path.object()?;
+        let attributes = s3::query::attributes(self.state, &name.bucket, &name.key, found.version)?;
         let has_customer_key = attributes.sealed_key().is_some();
         let properties = match self.rights.allows(&on(Action::GetObject, &path, Some(found))) {
             true => Properties::from(attributes.metadata),
             false => Properties::default(),
         };
-        let modified = properties.modified().unwrap_or(found.modified);
+        let modified =
+            properties.modified().map_or_else(|| query::saved_at(self.state, &name, found), Ok)?;
         Ok(DavEntry { path, object, properties, modified, has_customer_key })
     }
 

@@ -51,7 +51,9 @@ pub(super) fn object(
         legal_hold: attributes.legal_hold && is_shown(Action::GetObjectLegalHold),
     };
     let object = documents::object(name, version, is_current);
-    let mut object = api::Object { metadata: attributes.metadata.into(), status, ..object };
+    let saved = query::saved_at(state, name, version)?;
+    let saved = (saved != version.modified).then(|| time_text(saved));
+    let mut object = api::Object { metadata: attributes.metadata.into(), saved, status, ..object };
     let is_readable = rights.allows(&on(Action::GetObject));
     if !is_readable {
         object.metadata.clear();
