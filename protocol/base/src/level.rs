@@ -24,6 +24,8 @@ impl FeatureLevel {
     pub const PRIVATE_DEFAULTS: Self = Self(8);
     /// A restore to an earlier time follows the order of the log.
     pub const REWIND: Self = Self(8);
+    /// The cluster records a folder operation and finishes it.
+    pub const FOLDER_OPERATIONS: Self = Self(8);
 
     /// Checks that a cluster at this level can use a feature of level `required`.
     ///

@@ -76,6 +76,8 @@ pub(crate) const SAVE_TIMES: FeatureLevel = FeatureLevel(7);
 /// Part-time members, and the record of every member's absences.
 pub(crate) const PART_TIME: FeatureLevel = FeatureLevel(7);
 
+/// Folder operations, and the records of where moved files came from and of reused names.
+pub(crate) const FOLDER_OPERATIONS: FeatureLevel = FeatureLevel::FOLDER_OPERATIONS;
 /// The trash period that every new native bucket stores.
 pub(crate) const NEW_TRASH: FeatureLevel = FeatureLevel(8);
 /// Restores in the order of the log, and the records of clock corrections and of authors.

@@ -154,6 +154,8 @@ impl<'a> SharedHistory<'a> {
             marker.map_or(Ok(false), |marker| self.shows_version(&key, marker.version))
         } else if let Some(key) = key_under(trash::rows::changes_in(bucket).end()) {
             self.shows_record(&key, table::number_in(row)?)
+        } else if let Some(key) = key_under(trash::rows::reuses_in(bucket).end()) {
+            self.shows_version(&key, !table::number_in(row)?)
         } else if let Some(folder) = key_under(trash::rows::arrivals_in(bucket).end()) {
             self.shows_record(&folder, !table::number_in(row)?)
         } else {

@@ -108,6 +108,27 @@ pub fn list(
     Ok(scan(source, &tables, scope, delimiter, examine)?)
 }
 
+/// Returns a page of the deleted files that have left the trash because another file took their name.
+/// Each is now an earlier version of that file.
+pub fn reused(
+    source: &dyn Source,
+    bucket: &Bucket,
+    scope: &Scope,
+    delimiter: Option<&str>,
+) -> Result<Page<Deleted>, SourceError> {
+    let examine = |key: &ObjectKey| -> Result<Option<Deleted>, ApplyError> {
+        let reuses = rows::reuses_in(bucket).terminated(key.as_str()).end();
+        let Some((row, value)) = table::rows(source, &reuses, None, 1)?.pop() else {
+            return Ok(None);
+        };
+        let [marker, content] = [!table::number_in(&row)?, table::value(&row, &value)?]
+            .map(|version| query::version(source, &bucket.name, key, version));
+        let found = marker?.zip(content?);
+        Ok(found.map(|(marker, content)| Deleted { marker, content: Some(content), left: None }))
+    };
+    Ok(scan(source, &[rows::reuses_in(bucket).end()], scope, delimiter, examine)?)
+}
+
 /// Returns the delete markers that hide an object, newest first, and the version below them.
 pub(in crate::metadata) fn markers_and_content(
     source: &dyn Source,

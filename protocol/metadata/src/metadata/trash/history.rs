@@ -138,6 +138,38 @@ pub fn step_to(
     Ok(Some(RevertStep { action, current: current.map(|current| current.version) }))
 }
 
+/// Returns whether a move after a point brought the file `key` from outside the folder `prefix`. A restore
+/// of that folder does not bring back the file's old name, so it must not delete the new one.
+///
+/// A prefix without a final slash stands for one file. A file with too many moves counts as from outside.
+pub fn came_from_outside(
+    source: &dyn Source,
+    bucket: &Bucket,
+    prefix: &str,
+    key: &ObjectKey,
+    to: Point,
+) -> Result<bool, SourceError> {
+    let is_folder = prefix.is_empty() || prefix.ends_with('/');
+    let (mut key, mut before) = (key.clone(), u64::MAX);
+    for _ in 0..HISTORY_FORWARDS_MAX {
+        let (moves, earlier) =
+            (rows::origins_of(bucket, &key).end(), rows::origin(bucket, &key, before));
+        let Some((row, value)) = table::rows(source, &moves, Some(&earlier), 1)?.pop() else {
+            return Ok(false);
+        };
+        let (index, (at, from)): (u64, (WallTime, ObjectName)) =
+            (!table::number_in(&row)?, table::value(&row, &value)?);
+        if !to.precedes((at, index)) {
+            return Ok(false);
+        } else if !is_folder || from.bucket != bucket.name || !from.key.as_str().starts_with(prefix)
+        {
+            return Ok(true);
+        }
+        (key, before) = (from.key, index - 1);
+    }
+    Ok(true)
+}
+
 /// Returns whether [`super::TrashOp::ExpireHistory`] has work.
 pub fn has_expired_history(source: &dyn Source) -> Result<bool, SourceError> {
     let Some(clock) = query::cluster_clock(source)? else { return Ok(false) };

@@ -22,8 +22,11 @@ use super::name::{BucketName, ObjectKey, ObjectName};
 use super::precondition::Precondition;
 use super::source::{Source, SourceError};
 
-pub use deleted::{Deleted, lacks_period, list, own_period, period, short_periods};
-pub use history::{RevertAction, RevertStep, check_revertible, has_expired_history, plan, step_to};
+pub use deleted::{Deleted, lacks_period, list, own_period, period, reused, short_periods};
+pub use history::{
+    RevertAction, RevertStep, came_from_outside, check_revertible, has_expired_history, plan,
+    step_to,
+};
 pub use point::Point;
 pub use scan::{Page, Scope};
 pub use trail::version_with;

@@ -69,7 +69,7 @@ impl FolderArrival {
     }
 }
 
-/// When a row of [`change`], [`forward`], [`mover`], [`author`], [`stable`] or [`arrival`] was written.
+/// When a row of [`change`], [`forward`], [`mover`], [`author`], [`stable`], [`arrival`] or a later kind was written.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::metadata) struct Recorded {
     pub(in crate::metadata) bucket: BucketName,
@@ -173,4 +173,26 @@ pub(in crate::metadata) fn arrivals_in(bucket: &Bucket) -> Key {
 /// The arrival of a folder's first file at a log index. The newest sorts first.
 pub(in crate::metadata) fn arrival(bucket: &Bucket, folder: &str, index: u64) -> Vec<u8> {
     arrivals_in(bucket).terminated(folder).number(!index).end()
+}
+
+/// The prefix of the moves that gave a key a file. From feature level 8.
+pub(in crate::metadata) fn origins_of(bucket: &Bucket, key: &ObjectKey) -> Key {
+    let created = bucket.created.as_unix_millis();
+    section(12).terminated(bucket.name.as_str()).number(created).terminated(key.as_str())
+}
+
+/// The time of a move that gave a file `key`, and the name that it had before. The newest sorts first.
+pub(in crate::metadata) fn origin(bucket: &Bucket, key: &ObjectKey, index: u64) -> Vec<u8> {
+    origins_of(bucket, key).number(!index).end()
+}
+
+/// The prefix of a bucket's [`reuse`] rows. From feature level 8.
+pub(in crate::metadata) fn reuses_in(bucket: &Bucket) -> Key {
+    section(13).terminated(bucket.name.as_str()).number(bucket.created.as_unix_millis())
+}
+
+/// Another file took the name of one that `marker` had deleted. The value is the deleted version.
+/// The newest sorts first.
+pub(in crate::metadata) fn reuse(bucket: &Bucket, key: &ObjectKey, marker: u64) -> Vec<u8> {
+    reuses_in(bucket).terminated(key.as_str()).number(!marker).end()
 }

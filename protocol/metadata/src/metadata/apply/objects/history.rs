@@ -91,6 +91,42 @@ impl Step<'_> {
         Ok(())
     }
 
+    /// Records where the file that this command gives the name `to` comes from.
+    pub(super) fn record_origin(
+        &mut self,
+        from: &ObjectName,
+        to: &ObjectName,
+        target: &Bucket,
+    ) -> Result<(), Stop> {
+        if self.level()? < feature::FOLDER_OPERATIONS || !self.keeps_history(&to.bucket)? {
+            return Ok(());
+        }
+        self.add_record(&to.bucket, rows::origin(target, &to.key, self.index), &(self.at, from))
+    }
+
+    /// Records that this command gives a deleted file's name to other content.
+    pub(super) fn record_reuse(
+        &mut self,
+        bucket: &BucketName,
+        key: &ObjectKey,
+    ) -> Result<(), Stop> {
+        if self.level()? < feature::FOLDER_OPERATIONS {
+            return Ok(());
+        }
+        let root = |version: &ObjectVersion| version.content.as_ref().map(|it| it.root);
+        let before: Vec<ObjectVersion> =
+            table::values(self.draft.base(), &keys::versions(bucket, key), None, 2)?;
+        if let ([marker, old], Some(new)) = (&before[..], self.current(bucket, key)?)
+            && marker.is_delete_marker()
+            && old.size() > 0
+            && root(old) != root(&new)
+        {
+            let row = rows::reuse(&self.bucket(bucket)?, key, marker.version);
+            self.add_record(bucket, row, &old.version)?;
+        }
+        Ok(())
+    }
+
     /// Records that this command renumbers `old`, which must still have its attributes.
     pub(super) fn record_amendment(
         &mut self,

@@ -72,6 +72,7 @@ impl Step<'_> {
             let due = Due::Object { bucket: from.bucket.clone(), key: from.key.clone() };
             self.add_due(due, purge.max(self.cluster_time().after_millis(NEW_TRASH_MS)))?;
         }
+        self.record_origin(from, to, &target)?;
         let outcome = self.write(&target, &to.key, new, attributes)?;
         if self.level()? >= feature::SAVE_TIMES {
             let times = VersionTimes { saved, ..self.times(&to.bucket, &to.key, self.index)? };

@@ -222,7 +222,10 @@ impl Step<'_> {
         let due = Due::Object { bucket: bucket.clone(), key: key.clone() };
         match (is_deleted && self.purges_deleted(bucket)?, self.due_at(&due)?) {
             (true, None) => self.enter_trash(bucket, key),
-            (false, Some(_)) => self.leave_trash(bucket, key),
+            (false, Some(_)) => {
+                self.record_reuse(bucket, key)?;
+                self.leave_trash(bucket, key)
+            }
             (true, Some(_)) | (false, None) => Ok(()),
         }
     }
