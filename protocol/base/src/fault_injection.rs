@@ -114,6 +114,8 @@ pub enum Bug {
     SubtractOfflineAgain,
     /// The recipient of a share takes a file's history along when they move it out of the share.
     TakeSharedHistory,
+    /// A folder operation deletes and replaces versions that were saved after it began.
+    FolderTakesNewer,
     /// Every [`guard`](crate::invariant::guard) passes, so that another bug reaches the oracle.
     Unguarded,
     /// A failed [`guard`](crate::invariant::guard) returns its error without a panic, as in a package.

@@ -20,7 +20,7 @@ fn bearer(user: &str, id: u64) -> Actor {
     Actor::Bearer { user: name(user), token: id }
 }
 
-fn set_password(user: &str, verified: Option<u64>) -> Op {
+pub(crate) fn set_password(user: &str, verified: Option<u64>) -> Op {
     Op::Login(LoginOp::SetPassword { user: name(user), hash: HASH, verified })
 }
 

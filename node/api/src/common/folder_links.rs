@@ -1,7 +1,7 @@
 //! Updates the shares, links and drop boxes (upload links) of what was moved, replaced or restored.
 //!
 //! The state machine sees only the moves of single files, and moving the last file out of a folder must not
-//! take the folder's links along. The client that moved the whole folder therefore says so.
+//! take the folder's links along. A client that moves a whole folder file by file therefore says so.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use node_runtime::env::Env as _;
 use node_services::meta::Freshness;
 use protocol_base::limits::LIST_ROWS_MAX;
 use protocol_base::{Fault, Kind, WallTime};
-use protocol_metadata::metadata::files::sharing::{self, Shared, Sharing};
+use protocol_metadata::metadata::files::sharing::{self, Notice, Shared, Sharing};
 use protocol_metadata::metadata::path_grant::{self, PathGrantOp};
 use protocol_metadata::metadata::share::query::{self, Index};
 use protocol_metadata::metadata::share::{Scope, ShareOp};
@@ -122,13 +122,14 @@ impl BucketShares<'_> {
         let identity = |share: &Shared| share.id.ok_or_else(|| share.key.clone());
         let now = self.read(sharing::in_bucket).await?;
         let now: BTreeMap<_, _> = now.iter().map(|share| (identity(share), share)).collect();
-        let notice = |old: &Shared| match now.get(&identity(old)) {
-            None => Some(format!("{old} has ended, so that it cannot lead to other files")),
-            Some(new) if new.key == old.key => Some(format!("{old} {stayed}")),
-            Some(new) if new.is_writable != old.is_writable => Some(format!(
-                "{new} is now read-only, because that name may have the history of other files"
-            )),
-            Some(_) => None,
+        let notice = |old: &Shared| {
+            let new = now.get(&identity(old)).map(|it| (*it).clone());
+            Notice::of_move(old.clone(), new).map(|notice| match notice {
+                Notice::Stayed(old) => format!("{old} {stayed}"),
+                Notice::Ended(_) | Notice::ReadOnly(_) | Notice::EndedByRestore(..) => {
+                    notice.to_string()
+                }
+            })
         };
         Ok(shares.iter().filter_map(notice).collect())
     }

@@ -19,6 +19,7 @@ use node_runtime::env::Env;
 use openraft::raft::AppendEntriesRequest;
 use protocol_base::Instant;
 use protocol_metadata::metadata::Op;
+use protocol_metadata::metadata::folders::FolderOp;
 use protocol_metadata::metadata::s3::S3Op;
 
 use super::convert::entry_bytes;
@@ -93,6 +94,7 @@ pub(super) fn may_delay(op: &Op) -> bool {
         op,
         Op::Put { .. }
             | Op::Delete { .. }
+            | Op::Folder(FolderOp::Step { .. })
             | Op::S3(S3Op::Put(_) | S3Op::NativePut(_) | S3Op::Delete { .. })
     )
 }

@@ -34,6 +34,7 @@ pub(super) fn start<E: Env>(meta: &Meta<E>) {
     meta.env().spawn("meta.due", while_leading(meta.clone(), due::purge));
     meta.env().spawn("meta.lifecycle", while_leading(meta.clone(), super::lifecycle::expire));
     meta.env().spawn("meta.bucket_scan", while_leading(meta.clone(), super::bucket_scan::run));
+    meta.env().spawn("meta.folders", while_leading(meta.clone(), super::folders::run));
     meta.env().spawn("meta.class_scan", while_leading(meta.clone(), super::class_scan::run));
     meta.env().spawn("meta.usage_count", while_leading(meta.clone(), super::usage_count::run));
     meta.env().spawn("meta.quiet", while_leading(meta.clone(), pause::watch));

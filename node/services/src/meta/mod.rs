@@ -24,6 +24,7 @@ mod effects;
 mod encryption;
 mod floor;
 mod flusher;
+mod folders;
 mod handle;
 mod identity;
 mod learner_heartbeats;

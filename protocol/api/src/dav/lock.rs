@@ -1,10 +1,12 @@
 //! Represents a WebDAV lock as a replicated lock.
 //!
-//! The lock's name is `BUCKET/dav:HASH`, because a key can be longer than a lock name. Its owner
-//! is `UUID USER XML`: the token, the user who took it, and the client's description of itself.
+//! Its owner is `UUID USER XML`: the token, the user who took it, and the client's description of
+//! itself.
 
+use protocol_base::Fault;
 use protocol_base::limits::LOCK_NAME_BYTES_MAX;
-use protocol_base::{Cid, Codec, Fault};
+use protocol_metadata::metadata::files;
+pub use protocol_metadata::metadata::files::is_lock_name;
 use protocol_metadata::metadata::{LockName, ObjectName, UserName};
 
 use super::request::LockRequest;
@@ -13,24 +15,12 @@ use super::{invalid, xml};
 /// The longest lease, and the default. It bounds how long a crashed client blocks a file.
 const SECONDS_MAX: u64 = 3600;
 
-const SEPARATOR: &str = "/dav:";
-const HASH_BYTES: usize = 16;
-
 /// Returns the name of an object's lock.
 ///
 /// # Errors
 /// None in practice: a bucket name and a hash always fit.
-pub fn lock_name(ObjectName { bucket, key }: &ObjectName) -> Result<LockName, Fault> {
-    let hash = hex::encode(&Cid::of(Codec::Raw, key.as_str().as_bytes()).digest()[..HASH_BYTES]);
-    LockName::new(&format!("{bucket}{SEPARATOR}{hash}")).map_err(|error| invalid(error.to_string()))
-}
-
-/// Returns whether a name has the form that [`lock_name`] produces.
-#[must_use]
-pub fn is_lock_name(name: &str) -> bool {
-    name.split_once(SEPARATOR).is_some_and(|(_, hash)| {
-        hash.len() == 2 * HASH_BYTES && hash.bytes().all(|byte| byte.is_ascii_hexdigit())
-    })
+pub fn lock_name(name: &ObjectName) -> Result<LockName, Fault> {
+    files::lock_name(name).map_err(|error| invalid(error.to_string()))
 }
 
 /// Returns the lease to grant for a `Timeout` header, which is only a suggestion.

@@ -68,3 +68,13 @@ pub const THIN_ROWS_STEP: usize = 256;
 
 /// Versions with content that one command thins.
 pub const THIN_VERSIONS_STEP: usize = 32;
+
+/// Folder operations that run at once in a cluster, and for one user.
+pub const FOLDER_OPERATIONS_MAX: usize = 32;
+pub const USER_FOLDER_OPERATIONS_MAX: usize = 8;
+
+/// Keys or links that one step of a folder operation examines. A change needs a new feature level.
+pub const FOLDER_SCAN_KEYS: usize = 32;
+
+/// Refused files and affected shares that a folder operation names. It only counts further files.
+pub const FOLDER_REMARKS_MAX: usize = 1_000;

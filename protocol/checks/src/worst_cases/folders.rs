@@ -1,14 +1,20 @@
 //! Commands from a drive on a file in the deepest folder, where every level has a link.
 
 use protocol_base::limits::{KEY_BYTES_MAX, SAVE_VERSIONS_MAX, SHARE_FOLLOW_MAX};
+use protocol_metadata::metadata::folders::{
+    Folder, FolderAction, FolderOp, FolderRequest, Merge, record,
+};
 use protocol_metadata::metadata::policy::RequestContext;
 use protocol_metadata::metadata::share::{Scope, ShareOp};
 use protocol_metadata::metadata::trash::TrashOp;
 use protocol_metadata::metadata::trash::late_edit::EditBase;
-use protocol_metadata::metadata::{ObjectName, Op};
+use protocol_metadata::metadata::{Actor, ObjectName, Op};
 
 use super::inputs::*;
 use super::world::World;
+
+/// Enough to pass the links that have followed their file, and to reach those of folders.
+const STEPS_MEASURED: usize = 12;
 
 fn named(key: &str) -> ObjectName {
     ObjectName { bucket: bucket(0), key: key.parse().expect("the key is valid") }
@@ -44,6 +50,22 @@ pub(super) fn deepest(world: &mut World) {
     world.attempt(owner(), late_edit).expect_err("the links are newer than the base");
     world.client = on_drive;
 
+    let copy = FolderAction::Copy {
+        to: Folder { bucket: bucket(0), prefix: "1/".into() },
+        merge: Merge::Never,
+        tags: Some(tags(0)),
+        content_type: None,
+    };
+    for action in [move_to("1/"), copy, FolderAction::Delete] {
+        measure_operation(world, "0/", action);
+    }
+    let with_file = (world.rows.clone(), world.index);
+    world.run(delete_op(file.clone()));
+    for action in [FolderAction::Restore { allows_new_readers: true }, FolderAction::Purge] {
+        measure_operation(world, "0/", action);
+    }
+    (world.rows, world.index) = with_file;
+
     let to = world.now();
     world.elapsed_ms += 1;
     world.measure_and_run(owner(), rename);
@@ -69,4 +91,35 @@ pub(super) fn deepest(world: &mut World) {
         world.run(Op::Trash(TrashOp::Undelete { name, version }));
     }
     world.measure(owner(), [Op::Trash(TrashOp::Undelete { name: file, version })]);
+}
+
+/// Measures every step of an operation on the state as it is, and leaves that state unchanged.
+pub(super) fn measure_operation(world: &mut World, prefix: &str, action: FolderAction) {
+    let (rows, index) = (world.rows.clone(), world.index);
+    let folder = Folder { bucket: bucket(0), prefix: prefix.to_owned() };
+    let request = Box::new(FolderRequest::new(folder, action));
+    let id = world.measure_and_run(owner(), FolderOp::Begin { request, files: 1 }.into());
+    world.measure(owner(), [FolderOp::Stop { id }.into()]);
+    let read =
+        |world: &World| record::operation(&world.rows, id).ok().flatten().expect("it is recorded");
+    // Later steps only repeat the work for further links.
+    for _ in 0..STEPS_MEASURED {
+        if read(world).ending().is_none() {
+            world.measure_and_run(Actor::System, FolderOp::Step { id }.into());
+        }
+    }
+    assert!(
+        read(world).counts.done > 0,
+        "a refusal would skip the work: {:?}",
+        record::remarks(&world.rows, id)
+    );
+    (world.rows, world.index) = (rows, index);
+}
+
+/// Returns the move of a folder to `prefix`, which may have files.
+pub(super) fn move_to(prefix: &str) -> FolderAction {
+    FolderAction::Move {
+        to: Folder { bucket: bucket(0), prefix: prefix.to_owned() },
+        merge: Merge::Replace,
+    }
 }

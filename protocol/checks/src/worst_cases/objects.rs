@@ -1,6 +1,7 @@
 //! Commands on objects with long histories, in a bucket that is public, coded and has webhooks.
 
 use protocol_base::limits::*;
+use protocol_metadata::metadata::folders::FolderAction;
 use protocol_metadata::metadata::s3::{
     BucketChange, Condition, Expiry, NewObject, Origin, Retention, RetentionMode, S3Op,
     UserMetadata, VersionChange,
@@ -13,6 +14,7 @@ use protocol_metadata::metadata::{
 };
 
 use super::buckets::{add_webhooks, configure, lifecycle, publish, purge_op};
+use super::folders::{measure_operation, move_to};
 use super::inputs::*;
 use super::peers::{add_members, coded, set_class};
 use super::world::World;
@@ -58,6 +60,27 @@ fn measure_longest_move(world: &mut World, from: &ObjectName, to: &ObjectName) {
     world.measure(owner(), [op]);
 }
 
+/// Measures a folder operation on a file, which first moves into a folder.
+fn measure_operation_on(world: &mut World, file: &ObjectName, action: FolderAction) {
+    let before = (world.rows.clone(), world.index);
+    let key = format!("files/{}", file.key).parse().expect("the key is valid");
+    // A longer name leaves room for fewer versions.
+    let oldest = |world: &World| {
+        query::versions(&world.rows, &file.bucket, &file.key, None, LIST_ROWS_MAX).ok()?.pop()
+    };
+    let op = move_op(file.clone(), ObjectName { bucket: file.bucket.clone(), key });
+    while world.apply(owner(), op.clone()).is_err() {
+        let version = oldest(world).expect("a short history can move").version;
+        world.run(Op::DeleteVersion {
+            bucket: file.bucket.clone(),
+            key: file.key.clone(),
+            version,
+        });
+    }
+    measure_operation(world, "files/", action);
+    (world.rows, world.index) = before;
+}
+
 pub(super) fn many_versions(world: &mut World) {
     world.state = "many small versions";
     move_and_discard_many(world);
@@ -74,6 +97,7 @@ pub(super) fn move_and_discard_many(world: &mut World) {
     }
     world.run(slow_policy(Subject::Name));
     measure_longest_move(world, &from, &to);
+    measure_operation_on(world, &from, move_to("moved/"));
     let marker = world.run(delete_op(from.clone()));
     world.measure(owner(), [Op::Trash(TrashOp::Discard { name: from, marker })]);
 }

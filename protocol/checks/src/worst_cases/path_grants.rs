@@ -12,6 +12,7 @@ use protocol_metadata::metadata::{
     Access, AccessOp, Actor, Grant, ObjectName, Op, Role, SettingOp, UserName,
 };
 
+use super::folders::{measure_operation, move_to};
 use super::inputs::*;
 use super::objects::move_and_discard_many;
 use super::world::World;
@@ -64,6 +65,7 @@ pub(super) fn nested(world: &mut World) {
     world.measure(owner(), [Op::from(PathGrantOp::Revoke { id }), end, end_all]);
     world.run(Op::Trash(TrashOp::Discard { name: earlier, marker }));
 
+    measure_operation(world, "0/", move_to("1/"));
     let renamed = folder.replacen('0', "1", 1);
     let moved = named(&format!("{renamed}f"));
     world.measure_and_run(owner(), move_op(file.clone(), moved.clone()));

@@ -10,6 +10,7 @@ use super::access::{AccessOp, Grant};
 use super::actor::Actor;
 use super::class::ClassOp;
 use super::command::Op;
+use super::folders::FolderOp;
 use super::https::HttpsOp;
 use super::quota::QuotaOp;
 use super::s3::S3Op;
@@ -154,6 +155,10 @@ impl AuditEntry {
             Op::Group(op) => op.describe(),
             Op::Share(op) => op.describe(id),
             Op::Notification(op) => op.describe(),
+            Op::Folder(FolderOp::Begin { request, files }) => {
+                let bucket = &request.folder.bucket;
+                ("trash.empty", format!("empty the trash of bucket {bucket}: files {files}"))
+            }
             _ => ("other", "unknown action".to_owned()),
         }
     }

@@ -454,6 +454,8 @@ pub enum Op {
     Share(ShareOp),
     /// Webhooks, notification rules and deliveries.
     Notification(super::notification::NotificationOp),
+    /// Operations on all files of a folder.
+    Folder(super::folders::FolderOp),
 }
 
 impl From<AccountOp> for Op {

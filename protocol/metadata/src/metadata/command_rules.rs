@@ -14,6 +14,7 @@ use super::alerts::AlertOp;
 use super::class::ClassOp;
 use super::command::Op;
 use super::control::ControlOp;
+use super::folders::FolderOp;
 use super::follows::FollowOp;
 use super::friends::FriendOp;
 use super::https::HttpsOp;
@@ -117,6 +118,10 @@ impl Op {
             Self::Group(op) => op.rules(),
             Self::Share(op) => op.rules(),
             Self::Notification(op) => op.rules(),
+            Self::Folder(FolderOp::Begin { .. }) => (feature::FOLDER_OPERATIONS, ByHandler),
+            Self::Folder(FolderOp::Step { .. } | FolderOp::Stop { .. }) => {
+                (feature::FOLDER_OPERATIONS, Never)
+            }
         }
     }
 }

@@ -65,4 +65,6 @@ pub enum Effect {
     SettingsChanged,
     /// An entry was added to the due list or removed from it.
     DueChanged,
+    /// A folder operation has begun, and needs the leader's steps.
+    FolderOperationBegun,
 }

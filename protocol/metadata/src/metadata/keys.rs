@@ -160,6 +160,7 @@ pub(super) mod table {
     pub(crate) const HOME: u8 = b'(';
     pub(crate) const FRIEND: u8 = b')';
     pub(crate) const FOLLOW: u8 = b'>';
+    pub(crate) const FOLDER_OPERATION: u8 = b'[';
     pub(crate) const PUBLIC_FOLDER: u8 = b'/';
 }
 

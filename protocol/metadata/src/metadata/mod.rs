@@ -27,6 +27,7 @@ mod effect;
 pub(crate) mod feature;
 pub mod feed;
 pub mod files;
+pub mod folders;
 pub mod follows;
 pub mod friends;
 mod gc_backlog;

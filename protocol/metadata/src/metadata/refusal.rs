@@ -414,6 +414,9 @@ pub enum Refusal {
     /// A reason that is specific to webhooks.
     #[error(transparent)]
     Notification(super::notification::NotificationRefusal),
+    /// A reason that is specific to folder operations.
+    #[error(transparent)]
+    Folder(super::folders::FolderRefusal),
 }
 
 fn needed(need: &Need) -> String {
@@ -479,6 +482,7 @@ impl Refusal {
             Self::S3(refusal) => refusal.kind(),
             Self::Share(refusal) => refusal.kind(),
             Self::Notification(refusal) => refusal.kind(),
+            Self::Folder(refusal) => refusal.kind(),
             Self::Account(refusal) => refusal.kind(),
             Self::Setting(refusal) => refusal.kind(),
             Self::Invalid { .. } | Self::HoldsLock { .. } => Kind::Invalid,

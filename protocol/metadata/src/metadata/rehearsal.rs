@@ -76,7 +76,8 @@ impl Rehearsal {
             });
             // Someone who may not restore the object learns nothing about its neighbours.
             let obstacle = obstacle.filter(|_| matches!(result, Ok(Some(_))));
-            let notices = sharing::describe_ended(&draft, &bucket.name, shared)?;
+            let notices = sharing::ended(&draft, &bucket.name, shared)?;
+            let notices = notices.iter().map(ToString::to_string).collect();
             results.push(Rehearsed { result, obstacle, notices });
         }
         if let Some(after) = query::bucket(&draft, &bucket.name)? {

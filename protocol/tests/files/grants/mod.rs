@@ -9,6 +9,7 @@ mod home_names;
 mod homes;
 mod late_edits;
 mod lifetime;
+mod operations;
 mod privacy;
 mod renamed_folders;
 mod restores;

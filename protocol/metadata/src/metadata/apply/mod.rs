@@ -28,7 +28,7 @@ use super::s3::{Attributes, S3Op};
 use super::source::{ApplyError, Draft, Source};
 use super::table::corrupt;
 use objects::events::Cause;
-use step::{Step, Stop};
+use step::{Step, Stop, invalid};
 
 pub use accounts::users::may_write;
 pub use objects::object::check;
@@ -146,8 +146,17 @@ impl Step<'_> {
             return self.create_cluster(&command.op);
         }
         self.is_s3 = is_s3_write(&command.op);
-        self.cause = Cause::of(&command.op);
         self.authenticate(&command.actor)?;
+        if let Op::Folder(op) = &command.op {
+            // The command for each file has settled its own effects.
+            return self.folder(command.request, op);
+        }
+        self.execute(command)
+    }
+
+    /// Runs a command whose actor is authenticated.
+    fn execute(&mut self, command: &Command) -> Result<Outcome, Stop> {
+        self.cause = Cause::of(&command.op);
         let outcome = self.dispatch_saving(command)?;
         self.settle_readers(&command.op)?;
         self.settle_names(&command.op)?;
@@ -234,6 +243,7 @@ impl Step<'_> {
             Op::Setting(op) => self.setting(op),
             Op::Trash(op) => self.trash(op),
             Op::Notification(op) => self.notification(op),
+            Op::Folder(_) => Err(invalid("a folder operation cannot be part of a command")),
         }
     }
 }

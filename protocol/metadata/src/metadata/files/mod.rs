@@ -9,15 +9,34 @@ pub(super) mod rows;
 pub(super) mod scratch;
 pub mod sharing;
 
-use protocol_base::WallTime;
 use protocol_base::limits::SAVE_GAP_MS;
+use protocol_base::{Cid, Codec, WallTime};
 
-use super::name::{BucketName, ObjectName, UserName};
+use super::name::{BucketName, LockName, NameError, ObjectName, UserName};
 use super::source::{Source, SourceError};
 use super::value::ObjectVersion;
 use super::{keys, query, table};
 use rows::LinkTarget;
 pub use scratch::is_scratch_for;
+
+const LOCK_SEPARATOR: &str = "/dav:";
+const LOCK_HASH_BYTES: usize = 16;
+
+/// Returns the name of a file's lock: `BUCKET/dav:HASH`, because a key can be longer than a lock's
+/// name. A bucket's name and a hash always fit.
+pub fn lock_name(ObjectName { bucket, key }: &ObjectName) -> Result<LockName, NameError> {
+    let hash =
+        hex::encode(&Cid::of(Codec::Raw, key.as_str().as_bytes()).digest()[..LOCK_HASH_BYTES]);
+    LockName::new(&format!("{bucket}{LOCK_SEPARATOR}{hash}"))
+}
+
+/// Returns whether a name has the form that [`lock_name`] produces.
+#[must_use]
+pub fn is_lock_name(name: &str) -> bool {
+    name.split_once(LOCK_SEPARATOR).is_some_and(|(_, hash)| {
+        hash.len() == 2 * LOCK_HASH_BYTES && hash.bytes().all(|byte| byte.is_ascii_hexdigit())
+    })
+}
 
 /// Returns whether links from before level 4 still wait for a purge to bind them to their files.
 pub fn has_unbound_links(source: &dyn Source) -> Result<bool, SourceError> {

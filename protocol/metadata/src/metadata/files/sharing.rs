@@ -4,11 +4,14 @@ use core::fmt;
 
 use protocol_base::WallTime;
 use protocol_base::limits::LIST_ROWS_MAX;
+use serde::{Deserialize, Serialize};
 
 use super::rows;
 use crate::metadata::access::Access;
 use crate::metadata::command::Op;
 use crate::metadata::name::{BucketName, ObjectName};
+use crate::metadata::path_grant::PathGrant;
+use crate::metadata::share::Share;
 use crate::metadata::share::query::{Index, shares};
 use crate::metadata::source::{Source, SourceError};
 use crate::metadata::trash::TrashOp;
@@ -16,7 +19,7 @@ use crate::metadata::trash::lineage::Position;
 use crate::metadata::{keys, path_grant, query, table};
 
 /// A way to open a file or folder to others.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Sharing {
     Grant,
     Link,
@@ -46,7 +49,7 @@ impl Sharing {
 }
 
 /// A link, drop box, path grant or published folder.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shared {
     pub kind: Sharing,
     pub key: String,
@@ -58,6 +61,30 @@ pub struct Shared {
 }
 
 impl Shared {
+    pub(in crate::metadata) fn of_grant(grant: &PathGrant) -> Self {
+        Self {
+            kind: Sharing::Grant,
+            key: grant.key.to_string(),
+            id: Some(grant.id),
+            created: Some(grant.created),
+            is_writable: grant.access == Access::Write,
+        }
+    }
+
+    /// Returns `None` if the link has ended.
+    pub(in crate::metadata) fn of_link(
+        source: &dyn Source,
+        link: &Share,
+    ) -> Result<Option<Self>, SourceError> {
+        Ok((!link.has_ended(source)?).then(|| Self {
+            kind: Sharing::Link,
+            key: link.scope.key().to_owned(),
+            id: Some(link.id),
+            created: Some(link.created),
+            is_writable: link.room().is_some(),
+        }))
+    }
+
     #[must_use]
     pub fn is_drop_box(&self) -> bool {
         self.kind == Sharing::Link && self.is_writable
@@ -74,16 +101,58 @@ impl fmt::Display for Shared {
     }
 }
 
+/// What a change did to something shared, which its owner should know. Folder operations store these,
+/// so variants are only appended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Notice {
+    Ended(Shared),
+    /// It kept its name although its files have moved.
+    Stayed(Shared),
+    ReadOnly(Shared),
+    EndedByRestore(Sharing, String),
+}
+
+impl Notice {
+    /// Compares something shared before and after a move. Returns `None` if it has simply moved.
+    #[must_use]
+    pub fn of_move(before: Shared, now: Option<Shared>) -> Option<Self> {
+        match now {
+            None => Some(Self::Ended(before)),
+            Some(now) if now.key == before.key => Some(Self::Stayed(before)),
+            Some(now) => (now.is_writable != before.is_writable).then_some(Self::ReadOnly(now)),
+        }
+    }
+}
+
+impl fmt::Display for Notice {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Ended(it) => write!(f, "{it} has ended, so that it cannot lead to other files"),
+            Self::Stayed(it) => write!(f, "{it} did not follow the move"),
+            Self::ReadOnly(it) => write!(
+                f,
+                "{it} is now read-only, because that name may have the history of other files"
+            ),
+            Self::EndedByRestore(kind, key) => {
+                let what = match kind {
+                    Sharing::Grant => "shares of",
+                    Sharing::Link => "links to",
+                    Sharing::Publication => "publication of",
+                };
+                write!(
+                    f,
+                    "this restore ends the {what} {key}, because the name may have belonged to \
+                     something else then; check the content before you share it again"
+                )
+            }
+        }
+    }
+}
+
 /// Returns everything that is shared in a bucket. Cost: three reads for each link and grant.
 pub fn in_bucket(source: &dyn Source, bucket: &BucketName) -> Result<Vec<Shared>, SourceError> {
     let grants = path_grant::query::below(source, bucket, "")?;
-    let mut all = Vec::from_iter(grants.into_iter().map(|grant| Shared {
-        kind: Sharing::Grant,
-        key: grant.key.to_string(),
-        id: Some(grant.id),
-        created: Some(grant.created),
-        is_writable: grant.access == Access::Write,
-    }));
+    let mut all = Vec::from_iter(grants.iter().map(Shared::of_grant));
     for key in query::public_folders(source, bucket)? {
         let kind = Sharing::Publication;
         all.push(Shared { kind, key, id: None, created: None, is_writable: false });
@@ -96,15 +165,7 @@ pub fn in_bucket(source: &dyn Source, bucket: &BucketName) -> Result<Vec<Shared>
         }
         for link in page {
             after = Some(link.id);
-            if !link.has_ended(source)? {
-                all.push(Shared {
-                    kind: Sharing::Link,
-                    key: link.scope.key().to_owned(),
-                    id: Some(link.id),
-                    created: Some(link.created),
-                    is_writable: link.room().is_some(),
-                });
-            }
+            all.extend(Shared::of_link(source, &link)?);
         }
     }
 }
@@ -162,24 +223,16 @@ pub(in crate::metadata) fn at_stake(
     covering(source, name)
 }
 
-/// Describes the entries of [`at_stake`] that have ended since.
-pub(in crate::metadata) fn describe_ended(
+/// Returns the entries of [`at_stake`] that have ended since.
+pub(in crate::metadata) fn ended(
     source: &dyn Source,
     bucket: &BucketName,
     at_stake: Vec<(Sharing, String)>,
-) -> Result<Vec<String>, SourceError> {
+) -> Result<Vec<Notice>, SourceError> {
     let mut notices = Vec::new();
     for (kind, key) in at_stake {
         if source.get(&kind.row(bucket, &key))?.is_none() {
-            let what = match kind {
-                Sharing::Grant => "shares of",
-                Sharing::Link => "links to",
-                Sharing::Publication => "publication of",
-            };
-            notices.push(format!(
-                "this restore ends the {what} {key}, because the name may have belonged to \
-                 something else then; check the content before you share it again"
-            ));
+            notices.push(Notice::EndedByRestore(kind, key));
         }
     }
     Ok(notices)

@@ -34,6 +34,7 @@ pub use trail::version_with;
 pub(super) use deleted::{deadline, has_only_grace, markers_and_content};
 pub(super) use history::{Difference, Earlier, difference};
 pub(super) use obstacle::{obstacle_to_time, obstacle_to_version};
+pub(super) use scan::seek;
 
 /// A command of feature level 3 or later. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

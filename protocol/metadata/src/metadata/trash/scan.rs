@@ -75,7 +75,7 @@ fn folder(key: &ObjectKey, prefix: &str, delimiter: &str) -> Option<String> {
 }
 
 /// Returns the first object key that has the prefix and is not below `from`.
-fn seek(
+pub(in crate::metadata) fn seek(
     source: &dyn Source,
     table: &[u8],
     prefix: &str,

@@ -79,7 +79,7 @@ impl Step<'_> {
     }
 
     /// Returns the id of the actor's token, session or password.
-    pub(super) const fn credential_in_use(&self) -> Option<u64> {
+    pub(crate) const fn credential_in_use(&self) -> Option<u64> {
         match self.actor {
             Actor::Bearer { token, .. } => Some(token),
             Actor::System | Actor::User(_) => None,
@@ -102,6 +102,7 @@ impl Step<'_> {
         if !credential::is_login(&self.draft, id)? {
             return Err(AccountRefusal::NotLogin.into());
         }
+        self.detach_operations(id)?;
         let users = self.end_tokens(&[id])?;
         self.keep_an_administrator(&users)
     }

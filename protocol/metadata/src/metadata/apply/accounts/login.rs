@@ -60,6 +60,7 @@ impl Step<'_> {
             LoginOp::CloseSession { id } => {
                 self.close_login_session(*id)?;
                 if self.login_session == Some(*id) {
+                    self.detach_operations(*id)?;
                     return Ok(outcome);
                 }
             }

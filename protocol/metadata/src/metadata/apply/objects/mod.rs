@@ -6,6 +6,7 @@ mod class;
 mod due;
 pub(super) mod events;
 mod folder_rename;
+mod folders;
 mod history;
 mod notification;
 pub(super) mod object;

@@ -160,7 +160,9 @@ impl Step<'_> {
             let row = rows::target(bucket, folder);
             let target = self.get::<LinkTarget>(&row)?.filter(|it| it.absence.is_none());
             let Some(mut target) = target else { continue };
-            if target.last_move.is_some_and(|then| !is_within(then, self.at, FOLDER_MOVE_GAP_MS)) {
+            if target.last_move.is_some_and(|then| !is_within(then, self.at, FOLDER_MOVE_GAP_MS))
+                && !self.continues_move(target.last_move)
+            {
                 self.drop_link_successor(bucket, &mut target);
             }
             if let Some(successor) = new_name.and_then(|to| counterpart(folder, key, &to.key))

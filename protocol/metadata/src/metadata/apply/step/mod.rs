@@ -91,6 +91,8 @@ pub(super) struct Step<'a> {
     pub(super) cause: Cause,
     /// Whether new versions leave the older ones alone, whatever the bucket's version limit.
     pub(super) spares_history: bool,
+    /// When the folder operation began, if the command is part of one.
+    pub(super) operation_start: Option<WallTime>,
 }
 
 impl<'a> Step<'a> {
@@ -110,7 +112,27 @@ impl<'a> Step<'a> {
             save: SaveEffects::default(),
             history: HistoryEffects::default(),
             cause: Cause::Upload,
+            operation_start: None,
         }
+    }
+
+    /// Returns the context for a part of this command, with the same actor and a draft of its own.
+    pub(super) fn child(&self) -> Step<'_> {
+        Step {
+            clock: self.clock,
+            privilege: self.privilege.clone(),
+            actor: self.actor.clone(),
+            principal: self.principal.clone(),
+            client: Arc::clone(&self.client),
+            operation_start: self.operation_start,
+            ..Step::new(&self.draft, self.index, self.at)
+        }
+    }
+
+    /// Returns whether a folder operation continues a move that last advanced at this time. The length
+    /// of the pause is then no sign that the move has ended.
+    pub(super) fn continues_move(&self, last_move: Option<WallTime>) -> bool {
+        self.operation_start.is_some_and(|start| last_move >= Some(start))
     }
 
     /// Checks that the cluster exists, the actor is active and their token is valid, and loads the

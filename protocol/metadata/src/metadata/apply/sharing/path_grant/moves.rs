@@ -113,7 +113,10 @@ impl Step<'_> {
         for folder in folders_of(key) {
             let row = rows::path(bucket, folder);
             let Some(mut path) = self.get::<SharedPath>(&row)? else { continue };
-            if path.departure.successor.is_some() && !path.departure.is_moving(self.at) {
+            if path.departure.successor.is_some()
+                && !path.departure.is_moving(self.at)
+                && !self.continues_move(path.departure.last_move)
+            {
                 self.drop_grant_successor(bucket, &mut path.departure);
                 self.set(row.clone(), &path)?;
             }
