@@ -43,6 +43,7 @@ mod lock;
 mod moves;
 mod object;
 pub mod oidc;
+mod operation;
 mod peer_details;
 mod permissions;
 mod photos;
@@ -124,6 +125,10 @@ pub use moves::{MOVES_MAX, MoveBatch, MoveResult, MoveResults, ObjectMove, Where
 pub use object::{
     ContentInfo, Deleted, Listing, Object, ObjectOp, ObjectRequest, ObjectSchema, ObjectStatus,
     RetentionInfo, SetContent, Source, UnreadableList, UploadBegun, Versions,
+};
+pub use operation::{
+    FolderName, FolderOperation, MergeRule, OperationFile, OperationList, OperationRequest,
+    OperationState, RefusedFile,
 };
 pub use peer_details::{NewerNames, PeerDetails, PeerReport, STARVED_LAG_MS};
 pub use permissions::{

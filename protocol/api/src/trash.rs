@@ -40,6 +40,12 @@ pub struct TrashEntry {
     /// True if its name was linked, shared or published after the deletion; otherwise omitted.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub gains_readers: bool,
+    /// The id of the folder operation that deleted it; omitted if it was deleted by itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deletion: Option<String>,
+    /// The prefix of the folder that this operation deleted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deleted_folder: Option<String>,
 }
 
 /// A page of the changes that return objects to an earlier time. Response to
@@ -48,6 +54,9 @@ pub struct TrashEntry {
 pub struct RestorePlan {
     /// The objects that differ from their earlier state, sorted by key.
     pub steps: Vec<RestoreStep>,
+    /// The keys of newer files that stay, because a move brought them from outside the prefix.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub moved_in: Vec<String>,
     /// A time just before this page was read (RFC 3339). Restoring to it undoes the steps.
     pub undo_at: String,
     /// Value of `after` for the next page; null on the last page. An earlier page can be empty.

@@ -14,6 +14,7 @@ pub(crate) mod entity;
 pub(crate) mod file_details;
 pub(crate) mod file_locks;
 pub(crate) mod folder_links;
+pub(crate) mod folder_operations;
 pub(crate) mod guests;
 pub(crate) mod headers;
 pub(crate) mod meetings;

@@ -55,6 +55,7 @@ mod objects;
 mod observe;
 mod oidc;
 mod openapi;
+mod operations;
 mod passwords;
 mod people;
 mod photos;
@@ -194,6 +195,7 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, listeners: Listeners) -
         .merge(file_grants::routes())
         .routes(routes!(people::suggest))
         .merge(trash::routes())
+        .merge(operations::routes())
         .merge(changes::routes())
         .routes(routes!(classes::list))
         .routes(routes!(content::read, content::pin, content::set, content::delete))

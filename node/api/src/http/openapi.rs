@@ -195,6 +195,7 @@ fn is_repeatable(path: &str) -> bool {
         "users",
         "content",
         "trash",
+        "operations",
         "locks",
         "cluster/peers",
         "cluster/encryption",

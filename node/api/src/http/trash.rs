@@ -1,5 +1,7 @@
 //! `/api/v1/trash` and `/api/v1/restore-plan`: deleted objects, and restores to an earlier time.
 
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,11 +13,12 @@ use node_runtime::env::Env as _;
 use node_services::meta::Freshness;
 use protocol_api::{self as api, TrashRequest};
 use protocol_base::{Fault, WallTime};
+use protocol_metadata::metadata::folders::record;
 use protocol_metadata::metadata::path_grant::history::SharedHistory;
 use protocol_metadata::metadata::policy::{Action, Operation, Rights};
 use protocol_metadata::metadata::trash::late_edit::restore_gains_readers;
 use protocol_metadata::metadata::trash::{
-    self, Deleted, Point, RevertStep, Scope, TrashOp, TrashRefusal,
+    self, Deleted, Point, RevertAction, RevertStep, Scope, TrashOp, TrashRefusal,
 };
 use protocol_metadata::metadata::{
     BucketName, FeatureLevel, ObjectKey, Op, Outcome, Precondition, Refusal, Source, Tag, query,
@@ -59,7 +62,9 @@ fn scope_of(params: &mut Params) -> Result<Scope, Failure> {
 /// Lists the deleted objects in a bucket, with the time for which each is still kept.
 #[utoipa::path(get, path = "/api/v1/trash/{bucket}",
     params(("prefix" = Option<String>, Query), ("delimiter" = Option<String>, Query),
-        ("after" = Option<String>, Query), ("limit" = Option<usize>, Query)),
+        ("after" = Option<String>, Query), ("limit" = Option<usize>, Query),
+        ("reused" = Option<bool>, Query,
+            description = "Lists instead the deleted files that are now earlier versions of another file with their name")),
     responses((status = 200, body = api::TrashList)))]
 async fn list(
     State(api): State<Arc<Api>>,
@@ -71,6 +76,7 @@ async fn list(
     let mut params = Params::new(query);
     let scope = scope_of(&mut params)?;
     let delimiter = params.take("delimiter")?;
+    let is_reused = params.parse("reused", "true or false")?.unwrap_or(false);
     let now = api.node.env().wall();
     let read = move |state: &dyn Source, rights: &Rights| {
         let delimiter = delimiter.as_deref();
@@ -82,12 +88,24 @@ async fn list(
             let page = api::TrashList { objects: Vec::new(), prefixes, next: None };
             return if is_on_the_way { Ok(page) } else { Err(denied) };
         }
-        let page = trash::list(state, &rights.bucket().name, &scope, delimiter, now)?;
+        let page = match is_reused {
+            true => trash::reused(state, rights.bucket(), &scope, delimiter)?,
+            false => trash::list(state, &rights.bucket().name, &scope, delimiter, now)?,
+        };
+        let mut folders = BTreeMap::new();
         let mut objects = Vec::new();
         for (key, deleted) in page.rows {
             let (bucket, marker) = (&rights.bucket().name, &deleted.marker);
             let gains_readers = restore_gains_readers(state, bucket, &key, marker, now)?;
-            objects.push(entry(key, &deleted, gains_readers));
+            let mut entry = entry(key, &deleted, gains_readers);
+            if let Some(id) = record::writer_of(state, marker.version)? {
+                if let Entry::Vacant(place) = folders.entry(id) {
+                    place.insert(record::operation(state, id)?.map(|it| it.request.folder.prefix));
+                }
+                (entry.deletion, entry.deleted_folder) =
+                    (Some(id.to_string()), folders[&id].clone());
+            }
+            objects.push(entry);
         }
         let page = api::TrashList { objects, prefixes: page.prefixes, next: page.next };
         Ok(conceal_cursor(page, rights, &scope, delimiter))
@@ -100,6 +118,8 @@ fn entry(key: ObjectKey, deleted: &Deleted, gains_readers: bool) -> api::TrashEn
     api::TrashEntry {
         key: key.into(),
         gains_readers,
+        deletion: None,
+        deleted_folder: None,
         version: deleted.content.as_ref().map(|version| version.version.to_string()),
         size: content.map_or(0, |content| content.size),
         content_type: content.map(|content| content.content_type.to_string()).unwrap_or_default(),
@@ -144,8 +164,17 @@ async fn plan(
         let revertible = trash::check_revertible(state, rights.bucket(), to, now)?;
         revertible.map_err(explained).map_err(refused)?;
         let page = trash::plan(state, rights.bucket(), &scope, to)?;
-        let steps = page.rows.into_iter().map(step).collect();
-        Ok(api::RestorePlan { steps, undo_at: time_text(undo_at), next: page.next })
+        let (mut steps, mut moved_in) = (Vec::new(), Vec::new());
+        for (key, planned) in page.rows {
+            if planned.action == RevertAction::Delete
+                && trash::came_from_outside(state, rights.bucket(), &scope.prefix, &key, to)?
+            {
+                moved_in.push(key.into());
+            } else {
+                steps.push(step((key, planned)));
+            }
+        }
+        Ok(api::RestorePlan { steps, moved_in, undo_at: time_text(undo_at), next: page.next })
     };
     access::in_bucket(&api, &caller, &bucket, GUARDED, read).await.map(Json)
 }

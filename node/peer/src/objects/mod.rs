@@ -8,6 +8,7 @@ mod context;
 mod degraded;
 mod download;
 mod edit;
+pub mod folders;
 mod forward_buffer;
 mod idempotency;
 mod join;

@@ -56,6 +56,8 @@ fn values(route: &str, name: &str) -> Vec<&'static str> {
             vec!["true"]
         }
         "mode" => vec!["best"],
+        "reused" => vec!["true"],
+        "files" => vec!["0"],
         "homes" => vec!["all"],
         "peer" => vec!["$peer"],
         "download" => vec![""],
@@ -116,6 +118,20 @@ fn bodies(route: &str) -> Vec<Value> {
             json!({ "held": ["$key"] }),
             json!({ "prefix": "$key", "held": ["$key"] }),
         ],
+        "POST operations" => {
+            let theirs = json!({ "bucket": "$bucket", "prefix": "$key/" });
+            let mine = json!({ "bucket": "mine", "prefix": "" });
+            let alone =
+                ["delete", "restore", "purge"].map(|op| json!({ "op": op, "folder": theirs }));
+            let pairs =
+                [("move", &theirs, &mine), ("copy", &theirs, &mine), ("copy", &mine, &theirs)];
+            let pairs = pairs.map(|(op, from, to)| json!({ "op": op, "folder": from, "to": to }));
+            alone
+                .into_iter()
+                .chain(pairs)
+                .chain([json!({ "op": "undo", "id": "$version" })])
+                .collect()
+        }
         "POST moves/{bucket}" => {
             vec![json!({ "moves": [{ "from": "$key", "version": "$version", "to": "moved" }] })]
         }

@@ -301,6 +301,7 @@ fn native(row: &Row) -> Template {
         "content" | "blocks" | "block-lookup" | "uploads" | "ipfs" => request.content(),
         "dav" => Some(super::dav::request(row)),
         "trash" | "restore-plan" | "restore-check" | "activity" | "undo-plan" => request.trash(),
+        "operations" => Some(request.operations()),
         "friends" | "friend-invites" | "follows" | "remote" => request.friends(),
         _ => request.administration(),
     };
@@ -444,6 +445,21 @@ impl Native<'_> {
             _ => return None,
         };
         Some(send(self.row.operation).json(&body))
+    }
+
+    fn operations(&self) -> Template {
+        let folder = |prefix| json!({ "bucket": "{bucket}", "prefix": prefix });
+        let body = match (self.route, self.row.variant) {
+            ("GET operations", _) => return self.query("after=0").shows("{operation.folder}"),
+            (_, "") => return (self.with)("{operation}", "").shows("{operation.folder}"),
+            (_, op @ "undo") => json!({ "op": op, "id": "{operation}" }),
+            (_, op @ "delete") => json!({ "op": op, "folder": folder("{filled}") }),
+            (_, op @ ("move" | "copy")) => {
+                json!({ "op": op, "folder": folder("{filled}"), "to": folder("{filled.free}") })
+            }
+            (_, op) => json!({ "op": op, "folder": folder("{deleted.folder}") }),
+        };
+        self.query("wait_ms=20000").json(&body).shows("\"done\":1")
     }
 
     fn objects(&self) -> Option<Template> {

@@ -250,6 +250,21 @@ impl World {
                 fields.insert("marker", deleted.await.text("version"));
                 fields
             }
+            "filled" => {
+                let bucket = self.fixture("bucket", user).await[""].clone();
+                self.object(fixture, user, &bucket, format!("{key}/file")).await;
+                [("", format!("{key}/")), ("free", format!("{key}-new/"))].into()
+            }
+            "operation" => {
+                let bucket = self.fixture("bucket", user).await[""].clone();
+                self.object(fixture, user, &bucket, format!("{key}/file")).await;
+                let folder = json!({ "bucket": bucket, "prefix": format!("{key}/") });
+                let request = self.api(user, "POST operations?wait_ms=20000");
+                let id = succeed(request.json(&json!({ "op": "delete", "folder": folder })))
+                    .await
+                    .text("id");
+                [("", id), ("folder", format!("{key}/"))].into()
+            }
             "account" | "group" | "session" => {
                 accounts::fixture(self.user(user), fixture, name).await
             }
