@@ -5,11 +5,12 @@ use axum::response::{IntoResponse, Response};
 use protocol_api::dav::DavPath;
 use protocol_base::Kind;
 use protocol_metadata::metadata::Op;
+use protocol_metadata::metadata::folders::FolderAction;
 use protocol_metadata::metadata::policy::Action;
 
 use super::call::{Call, DavView, Depth};
 use super::error::{DavError, Result};
-use super::members::{self, MemberJob, MemberReport, MemberStep};
+use super::members::{self, MemberStep, MemberUse};
 use super::{aliases, folder};
 use crate::common::auth::GUARDED;
 
@@ -26,16 +27,15 @@ pub(super) async fn serve(call: Call) -> Result<Response> {
         call.propose(Op::RemoveBucket { name: name.clone() }).await?;
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
-    let mut report = MemberReport::default();
-    match file {
-        Some(step) => _ = step.run(&call).await?,
+    let report = match file {
+        Some(step) => step.run(&call).await.map(|()| None)?,
         None => {
-            members::check(&call, &path, &MemberJob::DELETE_ALL).await?;
-            members::run(&call, &path, &MemberJob::DELETE_ALL, &mut report).await;
+            let locks = members::check(&call, &path, MemberUse::Delete, None).await?;
+            members::run(&call, &path, FolderAction::Delete, locks).await?
         }
-    }
+    };
     folder::keep(&call, implicit_parent).await;
-    report.respond(StatusCode::NO_CONTENT)
+    report.unwrap_or_default().respond(StatusCode::NO_CONTENT)
 }
 
 fn plan(view: &DavView<'_>) -> Result<DeletePlan> {

@@ -1,41 +1,26 @@
-//! Deletes, copies or moves everything below a folder, with one atomic command for each object.
+//! Deletes, copies or moves a file with one command, and a folder with a folder operation.
 //!
-//! A member that fails stays where it was, and so keeps its folders in existence.
+//! A member that is refused stays where it was, and so keeps its folders in existence.
 
-use std::collections::BTreeMap;
+use std::time::Duration;
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use futures::{StreamExt as _, stream};
+use node_peer::objects::folders::{self, Begun};
+use node_peer::objects::new_request;
 use node_services::meta::Freshness;
 use protocol_api::dav::DavPath;
 use protocol_base::Kind;
-use protocol_metadata::metadata::{ObjectName, ObjectVersion, Op, Outcome, Precondition, Tag};
+use protocol_metadata::metadata::folders::record::{self, Ending, Remark};
+use protocol_metadata::metadata::folders::{Folder, FolderAction, FolderRefusal, FolderRequest};
+use protocol_metadata::metadata::{ObjectName, Op, Precondition, Refusal};
 
 use super::call::{Call, DavView};
 use super::error::{DavError, Result};
 use super::lock::{self, FileLock};
 use super::multistatus;
 use crate::common::auth::GUARDED;
-
-/// Commands in flight for one request. They share Raft's syncs.
-const COMMANDS_MAX: usize = 32;
-
-/// Failures after which a request gives up. It bounds the response.
-const FAILURES_MAX: usize = 100;
-
-/// What happens to each member.
-#[derive(Clone)]
-pub(super) enum MemberJob {
-    /// Deletes the members whose version is below `before`.
-    Delete { before: u64 },
-    /// Copies or moves the members to the same names below `target`.
-    Transfer { target: DavPath, is_move: bool, precondition: Precondition },
-}
-
-impl MemberJob {
-    pub(super) const DELETE_ALL: Self = Self::Delete { before: u64::MAX };
-}
+use crate::common::folder_operations;
 
 /// One command, and the lock that ends with it.
 pub(super) struct MemberStep {
@@ -80,30 +65,24 @@ impl MemberStep {
         Ok(Self { lock: view.check_unlocked(source)?, ..self })
     }
 
-    /// Returns the version that the command wrote, unless it deleted.
-    pub(super) async fn run(self, call: &Call) -> Result<Option<u64>> {
-        let outcome = call.propose(self.op).await?;
+    pub(super) async fn run(self, call: &Call) -> Result<()> {
+        call.propose(self.op).await?;
         lock::discard(call, self.lock).await;
-        Ok(if let Outcome::Written(written) = outcome { Some(written.version) } else { None })
+        Ok(())
     }
 }
 
-/// The results of a request's commands.
+/// The members that a request has left where they were.
 #[derive(Default)]
 pub(super) struct MemberReport {
     has_changed: bool,
-    /// The lowest version that the request wrote. Versions are log indexes.
-    pub(super) first_version: Option<u64>,
     failures: Vec<(DavPath, DavError)>,
 }
 
 impl MemberReport {
-    pub(super) fn record(&mut self, path: DavPath, result: Result<Option<u64>>) {
+    pub(super) fn record(&mut self, path: DavPath, result: Result<()>) {
         match result {
-            Ok(version) => {
-                self.has_changed = true;
-                self.first_version = self.first_version.into_iter().chain(version).min();
-            }
+            Ok(()) => self.has_changed = true,
             Err(error) => self.failures.push((path, error)),
         }
     }
@@ -125,141 +104,113 @@ impl MemberReport {
     }
 }
 
-type PlannedSteps = Vec<(DavPath, Result<MemberStep>)>;
-
-struct MemberPage {
-    steps: PlannedSteps,
-    next: Option<String>,
+pub(super) fn folder_of(path: &DavPath) -> Result<Folder> {
+    Ok(Folder { bucket: path.object()?.bucket, prefix: path.key().to_owned() })
 }
 
-fn step(
-    view: &DavView<'_>,
-    folder: &DavPath,
-    job: &MemberJob,
-    path: &DavPath,
-    object: &ObjectVersion,
-) -> Result<MemberStep> {
-    match job {
-        MemberJob::Delete { .. } if !path.has_url() || (path.is_folder() && object.size() > 0) => {
-            let detail = format!(
-                "the folder holds the object {:?}, which WebDAV cannot show; remove it with shoal rm",
-                path.key()
-            );
-            Err(DavError::new(Kind::Conflict, detail))
-        }
-        MemberJob::Delete { .. } => {
-            MemberStep::delete(view, path, Precondition::is(Tag::Version(object.version)))
-        }
-        MemberJob::Transfer { target, is_move, precondition } => {
-            let relative = path.key().strip_prefix(folder.key()).unwrap_or_default();
-            let target = target.with_key(format!("{}{relative}", target.key()));
-            let seen = is_move.then(|| Precondition::is(Tag::Version(object.version)));
-            let source = (path, seen.unwrap_or_default());
-            MemberStep::transfer(view, *is_move, source, (&target, precondition.clone()))
-        }
-    }
+/// What a request does with the members of a folder.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum MemberUse {
+    Read,
+    Move,
+    Delete,
 }
 
-async fn page(
-    call: &Call,
-    freshness: Freshness,
-    folder: DavPath,
-    job: MemberJob,
-    after: Option<String>,
-) -> Result<MemberPage> {
-    let read = move |view: &DavView<'_>| -> Result<MemberPage> {
-        let listing = view.tree(&folder)?.page(&folder, true, after.as_deref())?;
-        let mut steps = Vec::new();
-        for found in listing.objects {
-            if matches!(job, MemberJob::Delete { before } if found.object.version >= before) {
-                continue;
-            }
-            let path = folder.with_key(found.name.key);
-            match step(view, &folder, &job, &path, &found.object) {
-                Err(error @ DavError::Unreadable(_)) => return Err(error),
-                planned => steps.push((path, planned)),
-            }
-        }
-        Ok(MemberPage { steps, next: listing.next })
-    };
-    call.read(freshness, read).await
-}
-
-/// Fails if a member is locked or cannot have its new name, so that the folder is not split.
-pub(super) async fn check(call: &Call, folder: &DavPath, job: &MemberJob) -> Result<()> {
-    let mut after = None;
-    loop {
-        let MemberPage { steps, next } =
-            page(call, GUARDED, folder.clone(), job.clone(), after).await?;
-        steps.into_iter().try_for_each(|(_, step)| step.map(drop))?;
-        after = next;
-        if after.is_none() {
-            return Ok(());
-        }
-    }
-}
-
-/// Runs a job. If it stops early, the folder itself is among the failures.
-pub(super) async fn run(call: &Call, folder: &DavPath, job: &MemberJob, report: &mut MemberReport) {
-    if let Err(error) = run_pages(call, folder, job, report).await {
-        report.record(folder.clone(), Err(error));
-    }
-}
-
-async fn run_pages(
+/// Fails if a member or its name below `target` is locked, or if a deletion would reach an object that the
+/// client cannot see. Returns the request's own locks on the members that leave.
+pub(super) async fn check(
     call: &Call,
     folder: &DavPath,
-    job: &MemberJob,
-    report: &mut MemberReport,
-) -> Result<()> {
-    let mut after = None;
+    usage: MemberUse,
+    target: Option<&DavPath>,
+) -> Result<Vec<(DavPath, FileLock)>> {
+    let (mut locks, mut after) = (Vec::new(), None);
     loop {
-        let MemberPage { steps, next } =
-            page(call, Freshness::Latest, folder.clone(), job.clone(), after).await?;
-        for batch in batches(job, steps) {
-            let mut results = stream::iter(batch)
-                .map(|(path, step)| run_step(call, path, step))
-                .buffer_unordered(COMMANDS_MAX);
-            while let Some((path, result)) = results.next().await {
-                match result {
-                    Err(error) if error.is(Kind::Unavailable) => return Err(error),
-                    result => report.record(path, result),
+        let (folder, target) = (folder.clone(), target.cloned());
+        let read = move |view: &DavView<'_>| {
+            let listing = view.tree(&folder)?.page(&folder, true, after.as_deref())?;
+            let mut held = Vec::new();
+            for found in listing.objects {
+                let path = folder.with_key(found.name.key);
+                if usage == MemberUse::Delete
+                    && (!path.has_url() || (path.is_folder() && found.object.size() > 0))
+                {
+                    let detail = format!(
+                        "the folder holds the object {:?}, which WebDAV cannot show; remove it with shoal rm",
+                        path.key()
+                    );
+                    return Err(DavError::new(Kind::Conflict, detail));
+                }
+                if let Some(target) = &target {
+                    let key = path.key().replacen(folder.key(), target.key(), 1);
+                    view.check_unlocked(&target.with_key(key))?;
+                }
+                if usage != MemberUse::Read {
+                    held.extend(view.check_unlocked(&path)?.map(|lock| (path, lock)));
                 }
             }
-        }
-        after = next;
+            Ok((held, listing.next))
+        };
+        let held;
+        (held, after) = call.read(GUARDED, read).await?;
+        locks.extend(held);
         if after.is_none() {
-            return Ok(());
-        }
-        if report.failures.len() >= FAILURES_MAX {
-            let detail = "too many members failed, so the remaining ones were not attempted";
-            return Err(DavError::Status(StatusCode::FAILED_DEPENDENCY, detail.to_owned()));
+            return Ok(locks);
         }
     }
 }
 
-/// Splits a page into batches that run one after another. A folder's marker moves before its members,
-/// so that recipients of the folder do not take the move for deletions. A marker sorts before its
-/// members, so it is never on a later page.
-fn batches(job: &MemberJob, steps: PlannedSteps) -> Vec<PlannedSteps> {
-    if !matches!(job, MemberJob::Transfer { is_move: true, .. }) {
-        return vec![steps];
-    }
-    let mut by_depth = BTreeMap::<usize, PlannedSteps>::new();
-    for (path, step) in steps {
-        let depth = if path.is_folder() { path.key().matches('/').count() } else { usize::MAX };
-        by_depth.entry(depth).or_default().push((path, step));
-    }
-    by_depth.into_values().collect()
-}
-
-async fn run_step(
+/// Runs an operation to its end, and then ends those of `locks` whose files are gone. Returns `None` if
+/// the folder has no member.
+pub(super) async fn run(
     call: &Call,
-    path: DavPath,
-    step: Result<MemberStep>,
-) -> (DavPath, Result<Option<u64>>) {
-    match step {
-        Ok(step) => (path, step.run(call).await),
-        Err(error) => (path, Err(error)),
+    folder: &DavPath,
+    action: FolderAction,
+    locks: Vec<(DavPath, FileLock)>,
+) -> Result<Option<MemberReport>> {
+    let (api, caller) = (&call.api, &call.request.caller);
+    let request =
+        FolderRequest { respects_locks: true, ..FolderRequest::new(folder_of(folder)?, action) };
+    let begun = folder_operations::begin(api, caller, new_request(api.node.env()), request).await;
+    let (operation, remarks) = match begun {
+        Err(fault) if fault.kind == Kind::NotFound => return Ok(None),
+        Err(fault) => return Err(DavError::Fault(fault).with_kind(Kind::Invalid, Kind::Conflict)),
+        Ok((Begun::Unrecorded(operation, remarks, _), _)) => (*operation, remarks),
+        Ok((Begun::Recorded(id), _)) => {
+            let meta = api.node.meta();
+            let operation = loop {
+                // Each round confirms that the cluster still has a leader.
+                let operation = folders::wait(meta, id, Duration::from_secs(5)).await?;
+                if operation.ending().is_some() {
+                    break operation;
+                }
+            };
+            (operation, meta.read(Freshness::Local, move |state| record::remarks(state, id)).await?)
+        }
+    };
+    let mut report = MemberReport { has_changed: operation.counts.done > 0, failures: Vec::new() };
+    for remark in remarks {
+        let Remark::Refused(key, refusal) = remark else { continue };
+        let path = folder.with_key(key);
+        let error = match refusal == Refusal::Folder(FolderRefusal::Locked) {
+            true => DavError::Locked(path.clone()),
+            false => DavError::from(refusal).with_kind(Kind::Invalid, Kind::Conflict),
+        };
+        report.record(path, Err(error));
     }
+    match operation.ending() {
+        Some(Ending::Failed(refusal)) => report.record(folder.clone(), Err(refusal.clone().into())),
+        Some(Ending::Stopped) => {
+            let error = DavError::new(Kind::Conflict, "the operation was stopped");
+            report.record(folder.clone(), Err(error));
+        }
+        Some(Ending::Finished) | None => {}
+    }
+    for (path, lock) in locks {
+        let is_gone = move |view: &DavView<'_>| Ok(view.tree(&path)?.object(&path)?.is_none());
+        if call.read(Freshness::Local, is_gone).await.unwrap_or(false) {
+            lock::discard(call, Some(lock)).await;
+        }
+    }
+    Ok(Some(report))
 }

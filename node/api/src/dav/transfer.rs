@@ -8,20 +8,23 @@ use axum::response::Response;
 use protocol_api::dav::{DavPath, DavUrl, Properties};
 use protocol_base::Kind;
 use protocol_metadata::metadata::Precondition;
+use protocol_metadata::metadata::folders::{FolderAction, Merge};
 use protocol_metadata::metadata::policy::Action;
 
 use super::call::{Call, DavView, Depth};
 use super::conditions::unchanged;
 use super::error::{DavError, Result};
-use super::members::{self, MemberJob, MemberReport, MemberStep};
+use super::members::{self, MemberReport, MemberStep, MemberUse};
 use super::{aliases, folder, put};
 use crate::common::auth::GUARDED;
-use crate::common::folder_links::{self, BucketShares};
+use crate::common::folder_links;
 
 /// What a COPY or MOVE writes at its target.
 enum TransferWork {
     File(Box<MemberStep>),
-    Members(MemberJob),
+    Members {
+        is_move: bool,
+    },
     /// A folder without its members.
     Marker,
 }
@@ -42,46 +45,51 @@ struct TransferPlan {
 pub(super) async fn serve(call: Call) -> Result<Response> {
     let TransferPlan { source, target, work, properties, replaced, removal, implicit_parent } =
         call.read(GUARDED, plan).await?;
+    let mut locks = Vec::new();
     let replaced_folder = replaced.as_ref().filter(|path| path.is_folder());
     if let Some(old) = replaced_folder {
-        members::check(&call, old, &MemberJob::DELETE_ALL).await?;
+        locks = members::check(&call, old, MemberUse::Delete, None).await?;
     }
-    let mut report = MemberReport::default();
+    let mut report = None;
     match work {
-        TransferWork::File(step) => report.record(source, step.run(&call).await),
-        TransferWork::Members(job) => {
-            members::check(&call, &source, &job).await?;
-            members::run(&call, &source, &job, &mut report).await;
-            if call.request.method == "MOVE"
-                && !report.has_failed()
-                && let Err(error) = move_links(&call, &source, &target).await
-            {
-                report.record(source, Err(error));
+        TransferWork::File(step) => {
+            step.run(&call).await?;
+            report = Some(MemberReport::default());
+        }
+        TransferWork::Members { is_move } => {
+            let usage = if is_move { MemberUse::Move } else { MemberUse::Read };
+            locks.extend(members::check(&call, &source, usage, Some(&target)).await?);
+            let to = members::folder_of(&target)?;
+            let merge = if replaced_folder.is_some() { Merge::Overwrite } else { Merge::Never };
+            let action = match is_move {
+                true => FolderAction::Move { to, merge },
+                false => FolderAction::Copy { to, merge, tags: None, content_type: None },
+            };
+            report = members::run(&call, &source, action, std::mem::take(&mut locks)).await?;
+            // Only a shared folder can exist without any member.
+            if report.is_none() && !aliases::is_root(&call.request.path) {
+                return Err(DavError::new(Kind::NotFound, format!("{source} no longer exists")));
             }
         }
         TransferWork::Marker => {}
     }
-    if target.is_folder() && report.first_version.is_none() && !report.has_failed() {
-        let written = put::empty(&call, &target, properties, Precondition::default()).await?;
-        report.record(target.clone(), Ok(Some(written.version)));
+    // A file or an empty folder has no operation that deletes the folder which it replaces.
+    let is_empty_folder = report.is_none();
+    if let Some(old) = replaced_folder.filter(|_| is_empty_folder || !target.is_folder()) {
+        report = members::run(&call, old, FolderAction::Delete, locks).await?;
     }
-    if let Some(before) = report.first_version.filter(|_| !report.has_failed()) {
-        if let Some(old) = replaced_folder {
-            members::run(&call, old, &MemberJob::Delete { before }, &mut report).await;
-        } else if let Some(step) = removal {
+    let mut report = report.unwrap_or_default();
+    if is_empty_folder && !report.has_failed() {
+        put::empty(&call, &target, properties, Precondition::default()).await?;
+    }
+    if !report.has_failed() {
+        report.record(target.clone(), Ok(()));
+        if let Some(step) = removal {
             report.record(target.as_file(), step.run(&call).await);
         }
     }
     folder::keep(&call, implicit_parent).await;
     report.respond(if replaced.is_some() { StatusCode::NO_CONTENT } else { StatusCode::CREATED })
-}
-
-async fn move_links(call: &Call, source: &DavPath, target: &DavPath) -> Result<()> {
-    let bucket = source.object()?.bucket;
-    let to = (source.bucket() == target.bucket()).then(|| target.key());
-    let shares = BucketShares { api: &call.api, caller: &call.request.caller, bucket };
-    shares.follow(source.key(), to).await?;
-    Ok(())
 }
 
 fn plan(view: &DavView<'_>) -> Result<TransferPlan> {
@@ -146,15 +154,7 @@ fn plan(view: &DavView<'_>) -> Result<TransferPlan> {
             let step = if is_backup { step.unlocking(view, &source.path)? } else { step };
             TransferWork::File(Box::new(step))
         }
-        (true, Depth::Infinity) => {
-            let precondition =
-                if replaced.is_some() { Precondition::default() } else { Precondition::absent() };
-            TransferWork::Members(MemberJob::Transfer {
-                target: target.clone(),
-                is_move,
-                precondition,
-            })
-        }
+        (true, Depth::Infinity) => TransferWork::Members { is_move },
         (true, Depth::Zero) if !is_move => TransferWork::Marker,
         (true, Depth::Zero | Depth::One) => {
             return Err(DavError::new(Kind::Invalid, "Depth must be infinity, or 0 for a copy"));
