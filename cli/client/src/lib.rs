@@ -18,6 +18,7 @@ mod local_peer;
 pub mod metadata;
 pub mod moves;
 pub mod new_bucket;
+pub mod operations;
 pub mod origin;
 pub mod profile;
 pub mod request;

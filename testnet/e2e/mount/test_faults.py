@@ -166,17 +166,17 @@ def test_refused_bytes_are_not_read(fixture):
 
 
 def test_interrupted_move(fixture):
-    laptop = mount(fixture, "laptop", relayed=True)
-    for number in range(60):
+    """The cluster finishes a folder's rename without the mount."""
+    laptop = mount(fixture, "laptop")
+    for number in range(400):
         fixture.put(f"old/{number}", b"text")
-    eventually(lambda: run("sh", "-c", "test $(ls old | wc -l) = 60", cwd=laptop.path))
-    with fixture.relay.stalling_after(5000):
-        fixture.scope.start("mv", "mv", laptop.path / "old", laptop.path / "new")
-        wait_until("a part of the move", fixture.relay.is_stalled)
-        laptop.kill()
-    assert {name.split("/")[0] for name in fixture.objects()} == {"old", "new"}
+    eventually(lambda: run("sh", "-c", "test $(ls old | wc -l) = 400", cwd=laptop.path))
+    fixture.scope.start("mv", "mv", laptop.path / "old", laptop.path / "new")
+    wait_until("a part of the move", lambda: any(name.startswith("new/") for name in fixture.objects()))
+    laptop.kill()
+    wait_until("the rest", lambda: set(fixture.objects()) == {f"new/{number}" for number in range(400)})
     laptop.start()
-    wait_until("the rest", lambda: set(fixture.objects()) == {f"new/{number}" for number in range(60)})
+    assert [path.name for path in laptop.path.iterdir()] == ["new"]
 
 
 def test_failover(fixture):

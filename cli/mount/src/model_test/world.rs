@@ -14,7 +14,7 @@ use rustix::io::Errno;
 use crate::error::{Error, Result};
 use crate::state::{Attributes, BaseName, Entry, NANOS_PER_SECOND, Unsent};
 use crate::volume::sides::{
-    Cluster, Computer, Location, Move, Purpose, ReadDraft, Record, Update, Uploads,
+    Cluster, Computer, Location, MovedFolder, Purpose, ReadDraft, Record, Update, Uploads,
 };
 
 /// A file that programs only ever rewrite as a whole. Its content repeats one byte, whose value is its length.
@@ -384,10 +384,22 @@ impl Cluster for Link {
         self.request(|world| world.rename(from, source, to, replaces)).await
     }
 
-    async fn rename_all(&self, moves: &[Move]) -> Result<Vec<Option<Entry>>> {
-        let rename =
-            |Move { from, source, to }: &Move| self.world.rename(from, source, to, None).ok();
-        self.request(|_| Ok(moves.iter().map(rename).collect())).await
+    async fn move_folder(&self, from: &str, to: &str) -> Result<MovedFolder> {
+        self.request(|world| {
+            let objects = world.objects.borrow().clone();
+            if objects.keys().any(|path| path.starts_with(to) && path != to) {
+                return Err(Errno::NOTEMPTY.into());
+            }
+            let mut moved = MovedFolder::default();
+            for (path, source) in objects.iter().filter(|(path, _)| path.starts_with(from)) {
+                let new = path.replacen(from, to, 1);
+                moved
+                    .files
+                    .push((path.clone(), world.rename(path, source, &new, objects.get(&new))?));
+            }
+            Ok(moved)
+        })
+        .await
     }
 
     async fn delete(&self, path: &str, entry: &Entry) -> Result<()> {
@@ -396,10 +408,6 @@ impl Cluster for Link {
 
     async fn drop_version(&self, path: &str, version: u64) {
         assert!(self.world.objects.borrow().get(path).is_none_or(|it| it.version != version));
-    }
-
-    async fn move_shares(&self, _: &str, _: &str) -> Result<()> {
-        self.request(|_| Ok(())).await
     }
 
     fn path_bytes_max(&self) -> usize {

@@ -17,7 +17,7 @@ use cli_base::target::{BucketPrefix, Name};
 use cli_base::value::Match;
 use cli_client::late_edits::{EditBase, whereabouts};
 use cli_client::metadata::{cid_of, read_bucket, read_object};
-use cli_client::moves::{follow_folder, move_objects};
+use cli_client::operations::{begin_request, progress_request};
 use cli_client::request::ApiRequest;
 use cli_sync::replacing;
 use cli_transfer::is_transient;
@@ -26,17 +26,21 @@ use cli_transfer::symlink::{self, MARK_ENTRY, Signer};
 use cli_transfer::upload::checked::with_digest;
 pub(crate) use link::Link;
 use lru::LruCache;
-use protocol_api::{FileAttributes, MOUNT_HEADER, Object, ObjectMove, ObjectOp, ObjectRequest};
+use protocol_api::{
+    FileAttributes, FolderName, FolderOperation, MOUNT_HEADER, MergeRule, Object, ObjectOp,
+    ObjectRequest, OperationFile, OperationRequest, OperationState,
+};
 use protocol_base::dag::Block;
 use protocol_base::limits::KEY_BYTES_MAX;
 use protocol_base::{Cid, Codec, Fault, Kind};
 use protocol_metadata::metadata::{ContentType, DIRECTORY_TYPE};
 use reqwest::Method;
+use rustix::io::Errno;
 
 use crate::cache::Cache;
 use crate::error::{Error, Result};
 use crate::state::{Attributes, BaseName, Entry, NANOS_PER_SECOND, Unsent, is_folder};
-use crate::volume::sides::{Cluster, Location, Move, Purpose, ReadDraft, Update};
+use crate::volume::sides::{Cluster, Location, MovedFolder, Purpose, ReadDraft, Update};
 
 const SENT_LEAVES_MAX: NonZeroUsize = NonZeroUsize::new(1024).expect("it is not zero");
 /// The type in a stored mode, also for a folder.
@@ -145,7 +149,8 @@ impl Remote {
     fn entry_of(&self, name: &Name, object: &Object) -> std::result::Result<Entry, Fault> {
         let stored = FileAttributes::parse(&object.metadata);
         let written = nanos_of(&object.modified);
-        let default = Attributes::default_for(&name.key, written);
+        let default =
+            Attributes::default_for(&name.key, object.saved.as_deref().map_or(written, nanos_of));
         let modified = stored
             .mtime()
             .and_then(|(seconds, nanos)| seconds.checked_mul(NANOS_PER_SECOND)?.checked_add(nanos));
@@ -367,25 +372,41 @@ impl Cluster for Remote {
         Ok(self.entry_of(&to, &labelled.unwrap_or(moved))?)
     }
 
-    async fn rename_all(&self, moves: &[Move]) -> Result<Vec<Option<Entry>>> {
-        let bucket = self.name("").bucket;
-        let batch = Vec::from_iter(moves.iter().map(|Move { from, source, to }| ObjectMove {
-            from: self.name(from).key,
-            version: source.version.to_string(),
-            to: self.name(to).key,
-        }));
-        let send = async || move_objects(&self.link.endpoints, &bucket, &batch).await;
-        let results = Box::pin(self.link.with_retries(send)).await?;
-        let moved = moves.iter().zip(results).map(|(Move { source, .. }, result)| {
-            let (version, written) = (result.version?.parse().ok()?, nanos_of(&result.modified?));
-            let mut entry = Entry { version, written, ..*source };
-            // An object that has recorded no time shows that of its version.
-            if source.attributes.modified == source.written {
-                entry.attributes.modified = written;
-            }
-            Some(entry)
+    async fn move_folder(&self, from: &str, to: &str) -> Result<MovedFolder> {
+        let [folder, new] = [from, to].map(|path| {
+            let Name { bucket, key } = self.name(path);
+            FolderName { bucket, prefix: key }
         });
-        Ok(moved.collect())
+        let (what, prefix) = (format!("move {from} to {to}"), folder.prefix.clone());
+        let body = OperationRequest::Move { folder, to: new, merge: MergeRule::Never, owner: None };
+        let mut report: FolderOperation = match self.link.send(&begin_request(&body, &what)).await {
+            // The folder has only files that were never sent, or another client has emptied it.
+            Err(error) if error.is(Kind::NotFound) => return Ok(MovedFolder::default()),
+            Err(error) if error.is(Kind::Precondition) => return Err(Errno::NOTEMPTY.into()),
+            // A program would take EINVAL for a move into the folder itself.
+            Err(error) if error.is(Kind::Invalid) => {
+                return Err(Error::Local(Errno::PERM, error.to_string()));
+            }
+            report => report?,
+        };
+        let mut files = Vec::new();
+        loop {
+            for OperationFile { key, object, .. } in report.files.drain(..) {
+                let Some(object) = object else { continue };
+                let entry = self.entry_of(&self.name(&key.replacen(&prefix, to, 1)), &object)?;
+                files.push((key.replacen(&prefix, from, 1), entry));
+            }
+            let Some(request) = progress_request(&report, &what) else { break };
+            report = self.link.send(&request).await?;
+        }
+        report.notices.iter().for_each(|notice| output::warning(notice));
+        let stayed = report.refused.into_iter().next().map(|it| (it.key, it.error));
+        let refusal = stayed.or(report.error.map(|error| (prefix, error))).map(|(key, error)| {
+            let fault = Fault::from(error);
+            Fault { detail: format!("cannot move {key}: {}", fault.detail), ..fault }.into()
+        });
+        let stopped = (report.state == OperationState::Stopped).then(|| Errno::CANCELED.into());
+        Ok(MovedFolder { files, refusal: refusal.or(stopped) })
     }
 
     async fn delete(&self, path: &str, entry: &Entry) -> Result<()> {
@@ -411,15 +432,6 @@ impl Cluster for Remote {
             .parameter("version", version)
             .if_match(Some(&Match::version(&version.to_string())));
         drop(Box::pin(request.no_unavailable_retries().execute(&self.link.endpoints)).await);
-    }
-
-    async fn move_shares(&self, from: &str, to: &str) -> Result<()> {
-        let (Name { bucket, key: prefix }, to) = (self.name(from), self.name(to).key);
-        let from = BucketPrefix { bucket, prefix };
-        let follow = async || follow_folder(&self.link.endpoints, &from, Some(&to)).await;
-        let notices = Box::pin(self.link.with_retries(follow)).await?;
-        notices.iter().for_each(|notice| output::warning(notice));
-        Ok(())
     }
 
     fn path_bytes_max(&self) -> usize {

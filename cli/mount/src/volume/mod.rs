@@ -81,7 +81,6 @@ pub(crate) struct Volume<C, L> {
     reopening: RefCell<BTreeSet<(u32, String)>>,
     /// The root has no marker of its own, so its attributes last only as long as the mount.
     root: Cell<Attributes>,
-    unfinished_moves: RefCell<Vec<FolderMove>>,
     refreshes_begun: Cell<u64>,
     /// The number and result of the last refresh.
     refreshed: Mutex<(u64, Result<()>)>,
@@ -95,7 +94,7 @@ pub(crate) struct Volume<C, L> {
 impl<C: Cluster, L: Computer> Volume<C, L> {
     /// Starts with the work that an earlier mount has left.
     pub(crate) fn new(cluster: C, computer: L, records: Vec<Record>) -> Self {
-        let (mut nodes, mut moves) = (Nodes::default(), Vec::new());
+        let mut nodes = Nodes::default();
         let (mut streams, mut held) = (Streams::default(), BTreeSet::new());
         let mut used_uploads = Vec::new();
         for record in records {
@@ -115,7 +114,12 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
                     streams.files.get_mut().extend(upload.is_some().then_some(ino));
                     used_uploads.extend(upload);
                 }
-                Record::Move(unfinished) => moves.push(unfinished),
+                Record::Move(FolderMove { id, from, to }) => {
+                    computer.warn(format!(
+                        "{from} may have moved to {to} only in part; `shoal mv -r --merge` moves the rest"
+                    ));
+                    computer.remove_record(id);
+                }
                 Record::Upload(upload) => streams.unused.get_mut().push(upload),
             }
         }
@@ -134,7 +138,6 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
             kept: Vec::new(),
             seen: RefCell::default(),
             reopening: RefCell::default(),
-            unfinished_moves: RefCell::new(moves),
             refreshes_begun: Cell::new(0),
             refreshed: Mutex::new((0, Ok(()))),
             is_offline: Cell::new(false),

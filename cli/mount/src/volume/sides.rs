@@ -7,7 +7,7 @@ use bytes::Bytes;
 use protocol_base::Cid;
 use serde::{Deserialize, Serialize};
 
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::state::{Attributes, BaseName, Entry, Unsent, Upload};
 
 /// How the remote folder has changed since the last update.
@@ -40,12 +40,13 @@ pub(crate) struct Location {
     pub(crate) gains_readers: bool,
 }
 
-/// One object of a folder that is renamed.
-#[derive(Debug)]
-pub(crate) struct Move {
-    pub(crate) from: String,
-    pub(crate) source: Entry,
-    pub(crate) to: String,
+/// The result of renaming a folder.
+#[derive(Debug, Default)]
+pub(crate) struct MovedFolder {
+    /// The old path and the new version of each object that has moved.
+    pub(crate) files: Vec<(String, Entry)>,
+    /// Why some have not.
+    pub(crate) refusal: Option<Error>,
 }
 
 /// The leases under which the cluster keeps leaves until their commit. An expired one gives `Kind::Conflict`.
@@ -119,16 +120,13 @@ pub(crate) trait Cluster: Uploads {
         purpose: Purpose,
     ) -> Result<Entry>;
 
-    /// Moves objects to free paths with one request. Returns the new version of each, or `None` if it has not moved.
-    async fn rename_all(&self, moves: &[Move]) -> Result<Vec<Option<Entry>>>;
+    /// Moves a folder to a path without files, and then its shares and links.
+    async fn move_folder(&self, from: &str, to: &str) -> Result<MovedFolder>;
 
     async fn delete(&self, path: &str, entry: &Entry) -> Result<()>;
 
     /// Removes a version that is no longer current, if the user may.
     async fn drop_version(&self, path: &str, version: u64);
-
-    /// Makes shares and links follow a folder whose files have moved.
-    async fn move_shares(&self, from: &str, to: &str) -> Result<()>;
 
     fn path_bytes_max(&self) -> usize;
 }
@@ -137,6 +135,7 @@ pub(crate) trait Cluster: Uploads {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Record {
     Draft(Box<Unsent>),
+    /// A rename that an earlier version left unfinished. Only the user can finish it.
     Move(FolderMove),
     /// An upload to end, unless a draft uses it.
     Upload(Upload),
@@ -147,8 +146,6 @@ pub(crate) struct FolderMove {
     pub(crate) id: u64,
     pub(crate) from: String,
     pub(crate) to: String,
-    /// The newest version in the folder when its move began. Later ones may belong to a new folder of the old name.
-    pub(crate) newest: u64,
 }
 
 /// The journal, the clock and the user.
