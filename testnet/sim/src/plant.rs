@@ -218,6 +218,13 @@ const NAMED_BUGS: &[NamedBug] = &[
         violates: &[Property::Synced],
     },
     NamedBug {
+        name: "folder-takes-newer",
+        help: "A folder operation deletes and replaces versions that were saved after it began",
+        bug: Bug::FolderTakesNewer,
+        scenario: ScenarioName::Storage,
+        violates: &[Property::Kept],
+    },
+    NamedBug {
         name: "release-early",
         help: "A conversion releases the replicas before every fragment is stored",
         bug: Bug::ReleaseEarly,

@@ -255,7 +255,7 @@ impl Client {
     }
 }
 
-fn no_target() -> Fault {
+pub(super) fn no_target() -> Fault {
     Fault::new(Kind::NotFound, "the request has no target")
 }
 

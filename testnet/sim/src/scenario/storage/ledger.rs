@@ -13,11 +13,13 @@ use node_services::meta::{Observed, Observer};
 use parking_lot::Mutex;
 use protocol_base::erasure::StorageClass;
 use protocol_base::{Cid, OwnerId, WallTime};
+use protocol_metadata::metadata::folders::{FolderOp, record};
 use protocol_metadata::metadata::{
-    ClusterClock, Draft, StampedCommand, UploadForm, feed, query, recall, session_of,
+    ClusterClock, Draft, Op, StampedCommand, UploadForm, feed, query, recall, session_of,
 };
 use protocol_metadata::raft::{Content, Record, decode};
 
+use super::checks::folders::FolderStep;
 use super::checks::options::OptionsView;
 use super::checks::{self, Change};
 use super::erasure::RECOVERED_ACROSS;
@@ -127,6 +129,11 @@ impl Ledger {
         let command = &stamped.command;
         let old_options = OptionsView::read(&inner.state)?;
         let is_retry = recall(&inner.state, command.request)?.is_some();
+        let step = if let Op::Folder(FolderOp::Step { id }) = command.op {
+            record::operation(&inner.state, id)?
+        } else {
+            None
+        };
         let (mut draft, mut records) = (Draft::new(&inner.state), Vec::new());
         let result = feed::apply_recording(&mut draft, index, &stamped, &mut records)?;
         for (key, value) in draft.into_changes() {
@@ -161,9 +168,21 @@ impl Ledger {
             return Ok(());
         }
         self.world.record(format_args!("change {index} {command:?} {result:?}"), &[]);
+        let (mut command, mut context) =
+            (command.clone(), stamped.client.clone().unwrap_or_default());
+        if let Some(old) = step {
+            let new = record::operation(&inner.state, old.id)?.unwrap_or_else(|| old.clone());
+            match (FolderStep { records: [&old, &new], views: [&before.view, &after] }).command() {
+                Ok(op) => (command.op, command.actor, context) = (op, old.actor, old.context),
+                Err(detail) => self.record_violation(
+                    Property::Kept,
+                    format!("{detail}, by entry {index}: {old:?}"),
+                ),
+            }
+        }
         let change = Change {
-            command,
-            context: &stamped.client.clone().unwrap_or_default(),
+            command: &command,
+            context: &context,
             is_accepted: result.is_ok(),
             before: &before.view,
             times: &before.times,
@@ -301,6 +320,17 @@ impl Ledger {
             *inner.counts.entry(RECOVERED_ACROSS).or_default() += 1;
         }
         (inner.state, inner.next_index, inner.unrecoverable) = (state, index + 1, unrecoverable);
+    }
+
+    /// Checks that the cluster has finished every folder operation, whatever happened to its client.
+    pub(super) fn check_operations_ended(&self) {
+        let running = record::running(&self.inner.lock().state);
+        if !running.as_ref().is_ok_and(Vec::is_empty) {
+            self.record_violation(
+                Property::Heals,
+                format!("folder operations still run: {running:?}"),
+            );
+        }
     }
 
     pub(super) fn has_single_copies(&self) -> bool {

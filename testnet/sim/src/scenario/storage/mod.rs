@@ -172,6 +172,7 @@ async fn round(site: &mut Site) {
         () = claims => {}
     }
     audit::run(site).await;
+    site.ledger.check_operations_ended();
     witness::audit(site).await;
 }
 

@@ -4,6 +4,7 @@ pub(super) mod classes;
 mod deadlines;
 pub(super) mod feed;
 mod files;
+pub(super) mod folders;
 mod homes;
 mod locks;
 pub(super) mod notifications;

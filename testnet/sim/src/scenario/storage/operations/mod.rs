@@ -4,6 +4,7 @@ mod accounts;
 mod buckets;
 mod classes;
 mod drives;
+mod folders;
 mod multipart;
 mod notifications;
 mod oidc;
@@ -111,6 +112,7 @@ operations! {
     2 drives::rename_shared,
     2 drives::rename_folder,
     2 drives::edit_late,
+    7 folders::change_folder,
     4 path_grants::set_path_grant,
     2 path_grants::undo_move,
     2 path_grants::reuse_name,
