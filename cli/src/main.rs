@@ -31,8 +31,6 @@ const WORKER_THREADS: usize = 2;
 const BLOCKING_THREADS_MAX: usize = 160;
 /// The clap error for a missing subcommand, which prints the help.
 const SHOWS_HELP: ErrorKind = ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand;
-/// The exit status after Ctrl-C, as in shells.
-const INTERRUPTED: u8 = 130;
 /// Lets tests count the passes over the data.
 const HASHED_BYTES_VARIABLE: &str = "SHOAL_TEST_HASHED_BYTES";
 
@@ -83,7 +81,7 @@ fn main() -> ExitCode {
             result = command => Some(result),
             // Dropping the command cancels it and cleans up its unfinished work. `shoal lock`
             // forwards the signal to its child, and `shoal mount` first sends its changes.
-            _ = tokio::signal::ctrl_c(), if !handles_signals => None,
+            () = interruption(), if !handles_signals => None,
         }
     });
     // Do not wait for a thread that is blocked on standard input.
@@ -101,6 +99,14 @@ fn main() -> ExitCode {
             }
             ExitCode::from(failure.exit_status())
         }
-        None => ExitCode::from(INTERRUPTED),
+        None => ExitCode::from(common::operation::INTERRUPTED),
+    }
+}
+
+/// Waits for Ctrl-C. The first one during a folder operation is for the cluster, which the command asks to stop.
+async fn interruption() {
+    drop(tokio::signal::ctrl_c().await);
+    if common::operation::interrupt() {
+        drop(tokio::signal::ctrl_c().await);
     }
 }

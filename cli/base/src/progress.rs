@@ -27,6 +27,8 @@ const MARGIN: usize = 3;
 const GAUGE_WIDTH: usize = 12;
 /// A narrow terminal loses the gauge before the label gets shorter than this.
 const LABEL_WIDTH_MIN: usize = 12;
+/// The message of a meter that counts files.
+const FILES: &str = "files";
 
 static SCREEN: Mutex<Screen> =
     Mutex::new(Screen { turn: 0, bar: String::new(), is_mid_line: false });
@@ -126,6 +128,13 @@ impl Progress {
         if is_file { Self::start(label, bytes_total) } else { Self::hidden() }
     }
 
+    /// Like [`Self::start`], for work that is counted in files instead of bytes.
+    pub fn of_files(label: &str) -> Self {
+        let progress = Self::start(label, None);
+        progress.meter.set_message(FILES);
+        progress
+    }
+
     /// Returns a bar that is never drawn.
     pub fn hidden() -> Self {
         Self { meter: ProgressBar::hidden(), turn: None }
@@ -180,6 +189,7 @@ fn describe(label: &str, meter: &ProgressBar, width: usize) -> String {
     let (done, rate) = (meter.position(), bytes_text(meter.per_sec() as u64));
     let mut figures = match (meter.length(), bytes_text(done)) {
         _ if done == 0 => format!(" {:#}", HumanDuration(meter.elapsed())),
+        (Some(total), _) if meter.message() == FILES => format!(" {done} of {total} {FILES}"),
         (None, done) => format!(" {done}, {rate}/s"),
         (Some(total), done) => {
             format!(

@@ -3,10 +3,7 @@
 //! A returned list of strings holds sentences for the user about those shares and links.
 
 use cli_base::target::{BucketPrefix, Name, segment};
-use protocol_api::{
-    FileGrantList, MoveResult, MoveResults, Object, ObjectMove, ObjectOp, RenamedFolder, ShareList,
-    ShareNotices,
-};
+use protocol_api::{FileGrantList, Object, ObjectOp, RenamedFolder, ShareList, ShareNotices};
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -24,31 +21,9 @@ pub async fn move_object(
     to: &Name,
     conditions: &Preconditions,
 ) -> Result<Object, Fault> {
-    Box::pin(move_request(from, version, to, conditions).send(endpoints)).await
-}
-
-/// Returns the request of [`move_object`]. It keeps its request id, so it can be sent again.
-pub fn move_request(
-    from: &Name,
-    version: &str,
-    to: &Name,
-    conditions: &Preconditions,
-) -> ApiRequest {
     let op = ObjectOp::Move { from: from.source(Some(version)) };
-    ApiRequest::on_object(to, &op, format!("move {from} to {to}")).conditions(conditions)
-}
-
-/// Moves up to [`protocol_api::MOVES_MAX`] objects to free names, in any order. Returns a result for
-/// each.
-pub async fn move_objects(
-    endpoints: &Endpoints,
-    bucket: &str,
-    moves: &[ObjectMove],
-) -> Result<Vec<MoveResult>, Fault> {
-    let path = format!("moves/{}", segment(bucket));
-    let request = ApiRequest::write(Method::POST, path, format!("move files in {bucket}"))
-        .json(&json!({ "moves": moves }));
-    Ok(Box::pin(request.send::<MoveResults>(endpoints)).await?.results)
+    let request = ApiRequest::on_object(to, &op, format!("move {from} to {to}"));
+    Box::pin(request.conditions(conditions).send(endpoints)).await
 }
 
 async fn report(

@@ -28,6 +28,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
             "versions",
             "activity",
             "restore",
+            "operation",
             "tag",
             "home",
             "bucket",

@@ -301,12 +301,13 @@ pub(crate) enum Command {
                       shoal cp -r Photos/2024/ Backups/old/   (Backups/old/FILE)"
     )]
     Cp(Copy),
-    /// Rename an object atomically, or a folder object by object
+    /// Rename or move a file or folder
     #[command(
         after_help = "Examples:\n  shoal mv Photos/oslo.jpg Photos/2024/\n  shoal mv -r Photos/new Photos/2025\n\n\
                       An object's whole version history moves with it. If the destination cannot \
                       keep that history, the move is refused. In a bucket with S3 versioning enabled, such a history, or \
-                      one with a locked version, stays under the old name instead."
+                      one with a locked version, stays under the old name instead.\n\n\
+                      The cluster finishes the move of a folder even if this computer goes offline. Ctrl-C stops it."
     )]
     Mv(Move),
     /// Atomically replace an object's content, keeping its tags and media type
@@ -342,6 +343,9 @@ pub(crate) enum Command {
                       To copy a backup to this computer, use `shoal download --preserve`."
     )]
     Restore(Restore),
+    /// List, stop or undo the moves, copies and deletions of folders
+    #[command(subcommand, after_help = "Example: shoal operation ls")]
+    Operation(shortcut::OperationCommand),
     /// Show, set or remove an object's tags
     #[command(after_help = "Examples:\n  shoal tag Photos/oslo.jpg place=Oslo year=2024\n  \
                       shoal tag Photos/oslo.jpg --remove year\n\n\

@@ -337,6 +337,9 @@ pub(crate) struct Copy {
     /// Copy a folder and everything in it
     #[arg(short, long, conflicts_with = "version")]
     pub(crate) recursive: bool,
+    /// With --recursive, merge into a folder that has files, and replace those of the same names
+    #[arg(long, requires = "recursive")]
+    pub(crate) merge: bool,
     /// Object version [default: the current one]
     #[arg(long, value_name = "V")]
     pub(crate) version: Option<String>,
@@ -361,6 +364,9 @@ pub(crate) struct Move {
     /// Move a folder and everything in it
     #[arg(short, long)]
     pub(crate) recursive: bool,
+    /// With --recursive, merge into a folder that has files, and replace those of the same names
+    #[arg(long, requires = "recursive")]
+    pub(crate) merge: bool,
     #[command(flatten)]
     pub(crate) conditions: PreconditionArgs,
 }

@@ -1,4 +1,4 @@
-//! Arguments of `shoal backup` and `shoal trash`.
+//! Arguments of `shoal backup`, `shoal trash` and `shoal operation`.
 
 use std::path::PathBuf;
 
@@ -43,5 +43,24 @@ pub(crate) enum TrashCommand {
         /// Do not ask for confirmation
         #[arg(long)]
         yes: bool,
+    },
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum OperationCommand {
+    /// List the running operations and the latest ones, with their progress
+    #[command(after_help = "Example: shoal operation ls")]
+    Ls,
+    /// Stop an operation before its next file
+    #[command(after_help = "Example: shoal operation stop 1207")]
+    Stop {
+        /// The id from `shoal operation ls`
+        id: u64,
+    },
+    /// Take back a move, a copy or a deletion. Files that have changed since stay as they are
+    #[command(after_help = "Example: shoal operation undo 1207")]
+    Undo {
+        /// The id from `shoal operation ls`
+        id: u64,
     },
 }

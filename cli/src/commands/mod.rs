@@ -21,8 +21,8 @@ use self::automate::{lock, patch, update, watch, webhook};
 use self::everyday::{backup, download, folder, login, ls, mount, search, share, sync, upload};
 use self::exchange::{car, catalog, follow, friend, publish};
 use self::files::{
-    activity, bucket, cat, check, copy, du, home, mkdir, restore, rm, stat, tag, trash, unreadable,
-    versions,
+    activity, bucket, cat, check, copy, du, home, mkdir, operation, restore, rm, stat, tag, trash,
+    unreadable, versions,
 };
 use self::operate::{alert, cluster, doctor, fsck, queue, repair, top};
 use self::setup::{completions, profiles};
@@ -76,6 +76,9 @@ async fn remote(paths: &Resolver<'_>, command: &Command, json: bool) -> Result<(
         }
         Command::Backup(args) => Box::pin(backup::run(endpoints, args, json)).await,
         Command::Trash(subcommand) => Box::pin(trash::run(paths, subcommand, json)).await,
+        Command::Operation(subcommand) => {
+            Box::pin(operation::run(endpoints, subcommand, json)).await
+        }
         Command::Cat(args) if args.text => Box::pin(cat::text(paths, &args.target, json)).await,
         Command::Cat(args) => Box::pin(cat::run(paths, args, json)).await,
         Command::Stat(args) => Box::pin(stat::run(paths, args, json)).await,

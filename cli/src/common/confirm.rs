@@ -10,8 +10,17 @@ const ANSWER_BYTES_MAX: u64 = 256;
 
 /// States the `consequence`, and fails unless the user agrees on a terminal.
 pub(crate) async fn confirm(consequence: &str) -> Result<(), Fault> {
+    confirm_or(
+        consequence,
+        Fault::new(Kind::Invalid, format!("{consequence}; add --yes to confirm")),
+    )
+    .await
+}
+
+/// Like [`confirm`], with the error for a script, which names the option that agrees.
+pub(crate) async fn confirm_or(consequence: &str, unasked: Fault) -> Result<(), Fault> {
     if !io::stdin().is_terminal() {
-        return Err(Fault::new(Kind::Invalid, format!("{consequence}; add --yes to confirm")));
+        return Err(unasked);
     }
     output::prompt(&format!("shoal: {consequence}. Continue? [y/N] "));
     let mut answer = String::new();

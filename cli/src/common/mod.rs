@@ -15,6 +15,7 @@ pub(crate) mod local_text;
 pub(crate) mod lock;
 pub(crate) mod logins;
 pub(crate) mod members;
+pub(crate) mod operation;
 pub(crate) mod removal;
 pub(crate) mod secret;
 pub(crate) mod shares;

@@ -4,16 +4,13 @@ use cli_base::failure::Failure;
 use cli_base::output::{self, JsonRows};
 use cli_base::target::BucketPrefix;
 use cli_client::endpoint::Endpoints;
-use futures::stream::{self, StreamExt};
-use protocol_api::TrashRequest;
+use cli_client::operations::folder_name;
+use protocol_api::{OperationFile, OperationRequest, TrashEntry, TrashRequest};
 use protocol_base::{Fault, Kind};
 use serde::Serialize;
 
-use super::trash;
+use super::{operation, trash};
 use crate::render::totals::Totals;
-
-/// Concurrent requests. Each waits for a metadata commit.
-pub(crate) const REQUESTS_IN_FLIGHT: usize = 16;
 
 /// What was removed.
 #[derive(Debug, Default, Serialize)]
@@ -23,6 +20,12 @@ pub(crate) struct RemovedRow {
     pub(crate) cid: Option<String>,
     /// The delete marker, or the version that was removed.
     pub(crate) version: Option<String>,
+}
+
+impl RemovedRow {
+    pub(crate) fn of(bucket: &str, key: String, version: Option<String>) -> Self {
+        Self { bucket: Some(bucket.to_owned()), key: Some(key), cid: None, version }
+    }
 }
 
 /// Prints each removal as it happens, or on a terminal their total.
@@ -68,42 +71,48 @@ impl Removals {
     }
 }
 
-/// Removes deleted objects permanently. A failure does not stop the others, because a locked object
-/// would then keep the rest of the trash from being emptied.
+/// Removes a deleted object permanently, and with `is_recursive` those in the folder of that name.
 pub(crate) async fn purge(
     endpoints: &Endpoints,
     location: &BucketPrefix,
     is_recursive: bool,
     report: &mut Removals,
 ) -> Result<(), Failure> {
-    let entries = trash::entries(endpoints, location, is_recursive).await?;
-    if entries.is_empty() {
+    let (bucket, removed_before) = (&location.bucket, report.count);
+    let file = trash::file_entry(endpoints, location, is_recursive).await?;
+    if let Some(TrashEntry { key, marker, .. }) = file {
+        let body = TrashRequest::Purge { key: key.clone(), marker: marker.clone() };
+        let what = format!("remove {bucket}/{key} from the trash");
+        trash::change(bucket, &body, what).execute(endpoints).await?;
+        report.add(RemovedRow::of(bucket, key, Some(marker)))?;
+    }
+    let body = OperationRequest::Purge { folder: folder_name(location), deletion: None };
+    if is_recursive {
+        remove_all(endpoints, location, &body, report.count > removed_before, report).await?;
+    } else if report.count == removed_before {
         let detail = format!("cannot remove {location}: it is not in the trash");
         return Err(Fault::new(Kind::NotFound, detail).into());
     }
-    let bucket = &location.bucket;
-    let removals = stream::iter(entries).map(|entry| async move {
-        let body = TrashRequest::Purge { key: entry.key.clone(), marker: entry.marker.clone() };
-        let operation = format!("remove {bucket}/{} from the trash", entry.key);
-        trash::change(bucket, &body, operation).execute(endpoints).await.map(|()| entry)
-    });
-    let (mut removals, mut status) = (removals.buffered(REQUESTS_IN_FLIGHT), None);
-    while let Some(removal) = removals.next().await {
-        match removal {
-            Ok(entry) => report.add(RemovedRow {
-                bucket: Some(bucket.clone()),
-                key: Some(entry.key),
-                version: Some(entry.marker),
-                ..RemovedRow::default()
-            })?,
-            Err(fault) if fault.kind == Kind::Unavailable => return Err(fault.into()),
-            Err(fault) => {
-                output::fault(&fault);
-                status = status.or(Some(fault.kind.exit_status()));
-            }
-        }
+    Ok(())
+}
+
+/// Has the cluster delete or purge a folder. With `may_be_missing`, a file of its name has been removed.
+pub(crate) async fn remove_all(
+    endpoints: &Endpoints,
+    location: &BucketPrefix,
+    body: &OperationRequest,
+    may_be_missing: bool,
+    report: &mut Removals,
+) -> Result<(), Failure> {
+    let (what, mut printed) = (format!("remove {location}"), Ok(()));
+    let add = |file: OperationFile| {
+        let added = report.add(RemovedRow::of(&location.bucket, file.key, file.version));
+        printed = std::mem::replace(&mut printed, Ok(())).and(added);
+    };
+    match operation::run(endpoints, body, &what, add).await {
+        Err(fault) if fault.kind == Kind::NotFound && may_be_missing => Ok(()),
+        result => operation::conclude(&result?, &what).and(printed),
     }
-    status.map_or(Ok(()), |status| Err(Failure::Status(status)))
 }
 
 fn text(row: &RemovedRow) -> String {

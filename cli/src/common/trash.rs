@@ -75,6 +75,19 @@ pub(crate) async fn entries(
     Ok(entries)
 }
 
+/// Returns the deleted object `location`. With `is_recursive` the user also means the folder of that name,
+/// and a policy may allow only that.
+pub(crate) async fn file_entry(
+    endpoints: &Endpoints,
+    location: &BucketPrefix,
+    is_recursive: bool,
+) -> Result<Option<TrashEntry>, Fault> {
+    match entries(endpoints, location, false).await {
+        Err(fault) if fault.kind == Kind::Denied && is_recursive => Ok(None),
+        found => Ok(found?.pop()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::covers;

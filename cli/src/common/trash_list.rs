@@ -17,6 +17,9 @@ use super::suggest;
 use super::trash::listing;
 use crate::render::listing::{LongTable, Totals};
 
+/// The most deleted files with a reused name that a listing points out for one place.
+const REUSED_SHOWN: usize = 5;
+
 /// Which rows of the trash to list.
 #[derive(Debug, Default)]
 pub(crate) struct Selection {
@@ -46,19 +49,41 @@ pub(crate) async fn at(
         printer.add(&location.bucket, page)?;
     }
     printer.finish(if is_file { Value::Null } else { pages.cursor() })?;
-    if json || is_file { Ok(()) } else { pages.print_cursor() }
+    if json {
+        return Ok(());
+    }
+    note_reused(endpoints, location).await;
+    if is_file { Ok(()) } else { pages.print_cursor() }
+}
+
+/// Says on a terminal where the deleted files are whose names other files have taken.
+async fn note_reused(endpoints: &Endpoints, place: &BucketPrefix) {
+    if !output::is_terminal() {
+        return;
+    }
+    let request = listing(place).parameter("prefix", &place.prefix).parameter("reused", true);
+    let page = request.parameter("limit", REUSED_SHOWN).send::<TrashList>(endpoints).await;
+    // The listing of the trash itself has reported any lack of rights.
+    for entry in page.into_iter().flat_map(|page| page.objects) {
+        let name = format!("{}/{}", place.bucket, entry.key);
+        let command = suggest::command(&["restore", &name, &entry.version.unwrap_or_default()]);
+        output::warning(&format!(
+            "the deleted {name} is now an earlier version of the file that took its name; `{command}` brings it back"
+        ));
+    }
 }
 
 /// Lists the trash of the user's buckets, and what they deleted in other places.
 pub(crate) async fn own(endpoints: &Endpoints, json: bool) -> Result<(), Failure> {
     let (user, mut printer) = (whoami(endpoints).await?.name, Printer::new(json, true));
-    for (place, is_own) in writable_places(endpoints, &user).await? {
-        let request = listing(&place).parameter("prefix", &place.prefix);
+    let places = writable_places(endpoints, &user).await?;
+    for (place, is_own) in &places {
+        let request = listing(place).parameter("prefix", &place.prefix);
         let mut pages = Pages::new(endpoints, request, None, None);
         loop {
             match pages.next::<TrashList>().await {
                 Ok(Some(mut page)) => {
-                    page.objects.retain(|entry| is_own || entry.deleted_by == user);
+                    page.objects.retain(|entry| *is_own || entry.deleted_by == user);
                     printer.add(&place.bucket, page)?;
                 }
                 Ok(None) => break,
@@ -71,7 +96,11 @@ pub(crate) async fn own(endpoints: &Endpoints, json: bool) -> Result<(), Failure
             }
         }
     }
-    printer.finish(Value::Null)
+    printer.finish(Value::Null)?;
+    for (place, _) in places.iter().filter(|(_, is_own)| *is_own && !json) {
+        note_reused(endpoints, place).await;
+    }
+    Ok(())
 }
 
 /// Returns the buckets and shared folders in which `user` can delete, and whether they own each.

@@ -249,21 +249,6 @@ fn keys_and_symlinks_never_lead_outside_the_directory() {
 }
 
 #[test]
-fn folders_are_copied_and_moved_unless_they_overlap() {
-    let f = Fixture::new();
-    f.remote(&["x", "p/x"]);
-    assert_exit(&f.run("mv -r box/p box/p/inner"), 2, "inside it");
-    assert_exit(&f.run("mv -r box/p box/"), 2, "is the source");
-    assert_exit(&f.run("mv -r box/p/ box/"), 2, "also a source");
-    assert_exit(&f.run("cp -r box/typo box/q"), 3, "box/typo does not exist");
-    for line in ["cp -r box/p box/pp", "cp -r box/p box/q/", "mv -r box/p/ box/r/"] {
-        assert_exit(&f.run(line), 0, "");
-    }
-    assert_eq!(f.keys("POST"), ["pp/p/x", "pp/x", "q/p/p/x", "q/p/x", "r/p/x", "r/x"]);
-    assert_eq!(f.peer.recorded("POST /api/v1/shares/follow").len(), 1);
-}
-
-#[test]
 fn delete_keeps_the_old_name_of_a_file_whose_new_name_fails() {
     let f = Fixture::new();
     f.remote(&["old", "older", "oldest", "renamed-and-edited"]);

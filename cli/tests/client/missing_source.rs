@@ -191,17 +191,13 @@ fn warns_when_a_directory_has_no_files() {
 }
 
 #[test]
-fn recursive_commands_finish_despite_a_closed_pipe() {
+fn a_recursive_command_finishes_despite_a_closed_pipe() {
     let names: Vec<String> = (0..40).map(|number| format!("{number:02}")).collect();
-    for (verb, method) in [("rm", "DELETE"), ("unpublish", "POST")] {
-        let f = Fixture::new();
-        f.remote(&names.iter().map(String::as_str).collect::<Vec<_>>());
-        let deleted = r#"{"bucket":"box","key":"k","version":"8","existed":true}"#;
-        f.peer.script("DELETE /api/v1/objects/", &[(200, deleted)]);
-        bucket(&f, "2026");
-        let mut run = command(&[&f.peer.url], &[verb, "-r", "box/p/"], &f.path(""));
-        run.stdout(std::io::pipe().unwrap().1);
-        assert_exit(&run.output().unwrap(), 0, "");
-        assert_eq!(f.keys(method).len(), names.len(), "{verb}");
-    }
+    let f = Fixture::new();
+    f.remote(&names.iter().map(String::as_str).collect::<Vec<_>>());
+    bucket(&f, "2026");
+    let mut run = command(&[&f.peer.url], &["unpublish", "-r", "box/p/"], &f.path(""));
+    run.stdout(std::io::pipe().unwrap().1);
+    assert_exit(&run.output().unwrap(), 0, "");
+    assert_eq!(f.keys("POST").len(), names.len());
 }

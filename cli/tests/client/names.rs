@@ -334,8 +334,7 @@ fn rm_reports_what_it_removed() {
         let version = if existed { json!("9") } else { Value::Null };
         json!({ "bucket": "box", "key": key, "version": version, "existed": existed }).to_string()
     };
-    for (key, existed) in [("k", true), ("none", false), ("p", false), ("p/a", true), ("p/b", true)]
-    {
+    for (key, existed) in [("k", true), ("none", false)] {
         peer.script(&format!("DELETE /api/v1/objects/box/{key}"), &[(200, &deleted(key, existed))]);
     }
     assert_eq!(text(&run(&["rm", "box/k"])), "removed box/k  version 9\n");
@@ -351,21 +350,7 @@ fn rm_reports_what_it_removed() {
     let recorded = peer.recorded("DELETE /api/v1/objects/box/k?version=3").pop().unwrap();
     assert_eq!(recorded.headers["if-match"], "\"3\"");
 
-    let cid = peer.add_file(b"x").cid;
-    let row = |key: &str| object("box", key, &json!({ "cid": cid.to_string(), "size": 1 }), "");
-    let listing = |rows: &[String]| {
-        format!(r#"{{"objects":[{}],"prefixes":[],"next":null}}"#, rows.join(","))
-    };
-    let below = "GET /api/v1/objects/box?prefix=p%2F&limit=1000";
-    peer.script(below, &[(200, &listing(&[row("p/a"), row("p/b")]))]);
-    let rows = json_of(&run(&["rm", "-r", "box/p", "--json"]));
-    let keys: Vec<_> = rows.as_array().unwrap().iter().map(|row| &row["key"]).collect();
-    assert_eq!(keys, ["p/a", "p/b"], "only keys below the folder");
-    assert_exit(&run(&["rm", "--recursive", "box/p/"]), 0, "");
     let before = peer.requests_with("DELETE");
-    peer.script(below, &[(200, &listing(&[]))]);
-    assert_exit(&run(&["rm", "-r", "box/p/"]), 3, "no object has this prefix");
-    assert_eq!(peer.requests_with("DELETE"), before);
     assert_exit(&run(&["rm", "box/k", "word"]), 3, "word is neither");
     assert_eq!(peer.requests_with("DELETE"), before, "all targets are resolved before any removal");
 }
@@ -393,12 +378,6 @@ fn supports_keys_with_dot_segments() {
         peer.script(&format!("GET /api/v1/objects/box/{path}?meta"), &[(200, &object)]);
         assert_eq!(run(&["cat", &name]).stdout, b"x", "{key}");
     }
-    let deleted = json!({ "bucket": "box", "key": "p/../k", "version": "9", "existed": true });
-    let row = object("box", "p/../k", &json!({ "cid": cid.to_string(), "size": 1 }), "");
-    let listing = format!(r#"{{"objects":[{row}],"prefixes":[],"next":null}}"#);
-    peer.script("GET /api/v1/objects/box?prefix=p%2F", &[(200, &listing)]);
-    peer.script("DELETE /api/v1/objects/box/p%2F..%2Fk", &[(200, &deleted.to_string())]);
-    assert_exit(&run(&["rm", "-r", "box/p/"]), 0, "");
     assert_exit(&run(&["download", "box/a/."]), 2, "name the output with -o");
 
     // URL parsers remove the keys `.` and `..`, so only a request body can name them.

@@ -17,8 +17,13 @@ pub(super) struct Home {
 
 impl Home {
     pub(super) fn start() -> Self {
+        Self::after("true", &[])
+    }
+
+    /// Starts the daemon after the shell command `setup`.
+    pub(super) fn after(setup: &str, flags: &[&str]) -> Self {
         let laptop = Laptop::new();
-        let daemon = Daemon::start(laptop.home.path(), "true", &[]);
+        let daemon = Daemon::start(laptop.home.path(), setup, flags);
         daemon.retry("GET /readyz", "");
         laptop.log_in(&daemon, &format!("http://{}", address(&daemon)), 1);
         Self { daemon, laptop }

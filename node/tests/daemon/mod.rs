@@ -14,6 +14,7 @@ mod encryption_keys;
 mod export;
 mod extraction;
 mod file_limit;
+mod folders;
 mod friends;
 mod https_settings;
 mod login;

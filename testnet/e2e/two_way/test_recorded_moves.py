@@ -68,7 +68,7 @@ def test_merged_folder(fixture: Fixture) -> None:
     laptop, desktop = fixture.pair(folders("Smith") | {"note": b"note"})
     laptop.write({"Smith/scan": b"scan"})
     fixture.put("All/other", b"other")
-    fixture.cluster.shoal("mv", "-r", f"{fixture.remote}/Smith", f"{fixture.remote}/All")
+    fixture.cluster.shoal("mv", "-r", "--merge", f"{fixture.remote}/Smith", f"{fixture.remote}/All")
     converge(laptop, desktop, folders("All") | {"All/other": b"other", "Smith/scan": b"scan", "note": b"note"})
 
 

@@ -333,6 +333,3 @@ def test_share_move_overtaken(fixture: Fixture) -> None:
     assert "new-readers" in owner.sync(status=4).stderr
     assert fixture.get("inbox/scan") == b"payslip" and "public/menu" not in fixture.objects()
     assert owner.read("public/menu") == b"menu"
-    relay.overtake = lambda: fixture.put("inbox/scan", b"diagnosis")
-    owner.shoal("mv", "-r", f"{fixture.remote}/inbox/", f"{fixture.remote}/public/", status=4)
-    assert "public/scan" not in fixture.objects()

@@ -6,9 +6,9 @@ use cli_base::failure::Failure;
 use cli_base::output;
 use cli_base::target::{BucketPrefix, Name, RemotePath};
 use cli_client::endpoint::Endpoints;
+use cli_client::listing::list_request;
 use cli_client::metadata::cid_of;
-use cli_client::metadata::read_object;
-use cli_client::moves::{follow_folder, move_request};
+use cli_client::operations::folder_name;
 use cli_client::origin::Origin;
 use cli_client::request::{ApiRequest, Preconditions};
 use cli_sync::one_way::copy_content;
@@ -17,12 +17,12 @@ use cli_transfer::remote::Folder;
 use cli_transfer::report::Report;
 use cli_transfer::tree::TreeEntry;
 use cli_transfer::walk::Dag;
-use futures::stream::{self, StreamExt};
-use protocol_api::{Object, ObjectOp};
+use protocol_api::{FolderOperation, Listing, MergeRule, Object, ObjectOp, OperationRequest};
 use protocol_base::{Fault, Kind};
 
 use crate::args::{Copy, Move};
-use crate::common::{suggest, vacated};
+use crate::common::confirm::confirm_or;
+use crate::common::{operation, suggest, vacated};
 use crate::paths::{
     Found, Place, Prefer, Resolver, Use, folder_fault, is_folder, name_of, presence,
 };
@@ -58,11 +58,12 @@ pub(crate) async fn copy(paths: &Resolver<'_>, args: &Copy, json: bool) -> Resul
         from: &from,
         to: &to,
         conditions,
+        merges: args.merge,
         op,
     };
     match is_foreign {
         true => Box::pin(operation.copy_foreign(&source, is_folder, json)).await,
-        false => operation.run(*recursive, json).await,
+        false => Box::pin(operation.run(*recursive, is_folder, json)).await,
     }
 }
 
@@ -79,12 +80,13 @@ pub(crate) async fn rename(paths: &Resolver<'_>, args: &Move, json: bool) -> Res
         destination(paths, (&args.from, from), &args.to, is_folder, (&args.conditions).into())
             .await?;
     let op = &|from: &Name| ObjectOp::Move { from: from.source(None) };
-    let operation = Operation { endpoints, verb: "move", from, to: &to, conditions, op };
+    let operation =
+        Operation { endpoints, verb: "move", from, to: &to, conditions, merges: args.merge, op };
     vacated::report_move(
         endpoints,
         [from, &to],
         args.recursive,
-        Box::pin(operation.run(args.recursive, json)),
+        Box::pin(operation.run(args.recursive, is_folder, json)),
     )
     .await
 }
@@ -126,76 +128,123 @@ async fn destination(
     Ok((location, conditions))
 }
 
+/// Returns whether a folder holds anything besides its own marker.
+async fn has_files(endpoints: &Endpoints, folder: &BucketPrefix) -> Result<bool, Fault> {
+    let folder = folder.to_folder();
+    match list_request(&folder, false).parameter("limit", 2).send::<Listing>(endpoints).await {
+        Err(fault) if fault.kind == Kind::NotFound => Ok(false),
+        page => Ok(page?.objects.iter().any(|it| it.key.as_ref() != Some(&folder.prefix))),
+    }
+}
+
 struct Operation<'a> {
     endpoints: &'a Endpoints,
     verb: &'static str,
     from: &'a BucketPrefix,
     to: &'a BucketPrefix,
     conditions: Preconditions,
+    merges: bool,
     op: &'a dyn Fn(&Name) -> ObjectOp,
 }
 
 impl Operation<'_> {
-    async fn run(&self, recursive: bool, json: bool) -> Result<(), Failure> {
+    async fn run(&self, recursive: bool, is_folder: bool, json: bool) -> Result<(), Failure> {
         let endpoints = self.endpoints;
         let totals = Totals::to(if self.verb == "move" { "Moved" } else { "Copied" });
+        // The source is named only in the body, so it can have a key that no URL can.
+        let file = Name { bucket: self.from.bucket.clone(), key: self.from.prefix.clone() };
         if !recursive {
-            // The source is named only in the body, so it can have a key that no URL can.
-            let from = Name { bucket: self.from.bucket.clone(), key: self.from.prefix.clone() };
-            return render::object(
-                self.request(&from, &name_of(self.to)?).send(endpoints).await?,
-                totals,
-                json,
-            );
+            let object = self.request(&file, &name_of(self.to)?).send(endpoints).await?;
+            return render::object(object, totals, json);
+        } else if self.conditions.names_one_version() {
+            return Err(self.fault(Kind::Invalid, "with -r, a precondition must be `*`").into());
         }
-        let (folder, plan) = &self.plan().await?;
-        let (report, mut rows) = (&Report::new(true), Vec::new());
-        // A folder's marker moves before its files. That tells the recipients of a shared folder that
-        // the files are not being deleted.
-        for batch in
-            plan.split_inclusive(|(from, ..)| self.verb == "move" && from.key.ends_with('/'))
+        let (report, mut rows) = (Report::new(true), Vec::new());
+        let mut show = |object: Object| match json {
+            true => rows.push(ObjectRow::of(object)),
+            false => render::line_or_total(&object, &totals).iter().for_each(|it| report.line(it)),
+        };
+        let mut status = Ok(());
+        if is_folder {
+            status = operation::conclude(&self.run_folder(&mut show).await?, &self.what());
+        }
+        // A file and a folder can have the same name.
+        if !self.from.is_folder() && (!is_folder || presence::is_file(endpoints, self.from).await?)
         {
-            let pairs = stream::iter(batch.iter().take_while(|_| !report.is_stopped()));
-            let requests = pairs.map(|(from, to, version)| async move {
-                let request = match self.verb {
-                    "move" => move_request(from, version, to, &self.conditions),
-                    _ => self.request(from, to),
-                };
-                folder
-                    .retrying(endpoints, report, async |_| request.send::<Object>(endpoints).await)
-                    .await
-            });
-            let mut responses = requests.buffered(REQUESTS_IN_FLIGHT);
-            while let Some(response) = responses.next().await {
-                match response {
-                    Ok(object) if json => rows.push(ObjectRow::of(object)),
-                    Ok(object) => {
-                        let line = render::line_or_total(&object, &totals);
-                        line.iter().for_each(|line| report.line(line));
-                    }
-                    Err(fault) => report.fail(fault),
-                }
+            match self.request(&file, &name_of(self.to)?).send(endpoints).await {
+                Ok(object) => show(object),
+                Err(fault) => report.fail(fault),
             }
         }
         drop(totals);
-        let status = report.status();
-        if status.is_ok() && self.verb == "move" {
-            self.move_shares(folder.location()).await;
-        }
-        status.and(if json { output::json(&rows) } else { Ok(()) })
+        status.and(report.status()).and(if json { output::json(&rows) } else { Ok(()) })
     }
 
-    /// Makes the shares and links of a moved folder follow it. Those of a whole bucket stay.
-    async fn move_shares(&self, to: &BucketPrefix) {
-        let from = &self.from.to_folder();
-        if from.prefix.is_empty() {
-            return;
+    /// Has the cluster move or copy the folder.
+    async fn run_folder(&self, show: &mut impl FnMut(Object)) -> Result<FolderOperation, Fault> {
+        let (folder, to) = (folder_name(self.from), folder_name(self.to));
+        let mut run = async |merge| {
+            let (from, new) = (folder.clone(), to.clone());
+            let body = if let ObjectOp::Copy { tags, content_type, .. } =
+                (self.op)(&Name { bucket: String::new(), key: String::new() })
+            {
+                OperationRequest::Copy {
+                    folder: from,
+                    to: new,
+                    merge,
+                    owner: None,
+                    tags,
+                    content_type,
+                }
+            } else {
+                OperationRequest::Move { folder: from, to: new, merge, owner: None }
+            };
+            operation::run(self.endpoints, &body, &self.what(), |file| {
+                // Someone has already changed a file that comes without its object.
+                let key = file.key.replacen(&folder.prefix, &to.prefix, 1);
+                let (bucket, version) = (Some(to.bucket.clone()), file.version);
+                if !key.is_empty() {
+                    show(file.object.unwrap_or(Object {
+                        bucket,
+                        key: Some(key),
+                        version,
+                        ..Object::default()
+                    }));
+                }
+            })
+            .await
+        };
+        match run(self.merge_rule()).await {
+            Err(fault) if fault.kind == Kind::Precondition => {
+                self.confirm_merge().await?;
+                run(MergeRule::Replace).await
+            }
+            result => result,
         }
-        let prefix = (from.bucket == to.bucket).then_some(to.prefix.as_str());
-        let notices = follow_folder(self.endpoints, from, prefix).await;
-        for notice in notices.unwrap_or_else(|fault| vec![fault.detail]) {
-            output::warning(&notice);
+    }
+
+    /// A precondition says what happens to taken names, so it agrees to a merge.
+    fn merge_rule(&self) -> MergeRule {
+        match &self.conditions {
+            Preconditions { if_none_match: Some(_), .. } => MergeRule::Keep,
+            Preconditions { if_match: Some(_), .. } => MergeRule::Update,
+            Preconditions { .. } if self.merges => MergeRule::Replace,
+            Preconditions { .. } => MergeRule::Never,
         }
+    }
+
+    async fn confirm_merge(&self) -> Result<(), Fault> {
+        let to = self.to.to_folder();
+        let advice = "add --merge to merge the two folders and replace files of the same names";
+        let unasked = self.fault(Kind::Conflict, &format!("{to} already has files; {advice}"));
+        let question = format!(
+            "{to} already has files, so this merges two folders and replaces files of the same names"
+        );
+        confirm_or(&question, unasked).await
+    }
+
+    fn what(&self) -> String {
+        format!("{} {} to {}", self.verb, self.from, self.to)
     }
 
     fn request(&self, from: &Name, to: &Name) -> ApiRequest {
@@ -204,7 +253,7 @@ impl Operation<'_> {
     }
 
     fn fault(&self, kind: Kind, reason: &str) -> Fault {
-        Fault::new(kind, format!("cannot {} {} to {}: {reason}", self.verb, self.from, self.to))
+        Fault::new(kind, format!("cannot {}: {reason}", self.what()))
     }
 
     /// Copies from a tree or another cluster, whose content this cluster may lack or hold under no name.
@@ -238,6 +287,9 @@ impl Operation<'_> {
             .to_folder(endpoints)
             .await?
             .ok_or_else(|| self.fault(Kind::Invalid, "it is not a folder"))?;
+        if self.merge_rule() == MergeRule::Never && has_files(endpoints, self.to).await? {
+            self.confirm_merge().await?;
+        }
         let (report, rows) = (&Report::new(true), RefCell::new(Vec::new()));
         folder.check_complete().unwrap_or_else(|fault| report.fail(fault));
         let listed =
@@ -262,46 +314,5 @@ impl Operation<'_> {
             )
             .await;
         report.status().and(if json { output::json(&rows) } else { Ok(()) })
-    }
-
-    /// Returns the destination folder and each source with its destination and version.
-    async fn plan(&self) -> Result<(Folder, Vec<(Name, Name, String)>), Fault> {
-        let invalid = |reason: String| self.fault(Kind::Invalid, &reason);
-        if self.conditions.names_one_version() {
-            return Err(invalid("with -r, a precondition must be `*`".to_owned()));
-        }
-        let (from, to) = (self.from.clone(), self.to);
-        let (exact, _) = from.exact_and_folder().map_err(invalid)?;
-        let (source, destination) = (Folder::new(from), Folder::new(to.clone()));
-        if source.contains(&destination) {
-            return Err(invalid("the destination is the source or lies inside it".to_owned()));
-        }
-        destination.probe(self.endpoints).await?;
-        let mut plan = Vec::new();
-        if let Some(name) = exact {
-            match read_object(self.endpoints, &name, None).await {
-                Ok(object) => {
-                    let target = Name::new(&to.bucket, &to.prefix).map_err(invalid)?;
-                    plan.push((name, target, object.version.unwrap_or_default()));
-                }
-                Err(fault) if fault.kind == Kind::NotFound => {}
-                Err(fault) => return Err(fault),
-            }
-        }
-        let listed = source.list(self.endpoints, &Filter::default()).await?;
-        for (relative, file) in listed.unwrap_or_default() {
-            plan.push((source.name(&relative)?, destination.name(&relative)?, file.version));
-        }
-        if plan.is_empty() {
-            return Err(self.fault(Kind::NotFound, "no object has this prefix"));
-        }
-        // Moving a/b up to a maps a/b/b/x onto a/b/x. The plan is sorted by source.
-        let is_source = |name: &Name| plan.binary_search_by(|(from, ..)| from.cmp(name)).is_ok();
-        if let Some((from, to, _)) = plan.iter().find(|(_, to, _)| is_source(to)) {
-            return Err(invalid(format!(
-                "{from} would overwrite {to}, which is also a source; use an intermediate prefix"
-            )));
-        }
-        Ok((destination, plan))
     }
 }

@@ -8,6 +8,7 @@ pub(crate) mod copy;
 pub(crate) mod du;
 pub(crate) mod home;
 pub(crate) mod mkdir;
+pub(crate) mod operation;
 pub(crate) mod restore;
 pub(crate) mod rm;
 pub(crate) mod stat;

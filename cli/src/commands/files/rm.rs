@@ -5,19 +5,23 @@ use cli_base::output;
 use cli_base::target::{BucketPrefix, Name, RemotePath, segment};
 use cli_client::endpoint::Endpoints;
 use cli_client::listing::{Pages, list_request};
+use cli_client::operations::folder_name;
 use cli_client::request::ApiRequest;
-use futures::stream::{self, StreamExt, TryStreamExt};
-use protocol_api::{Deleted, Listing, Versions};
+use futures::stream::{self, StreamExt};
+use protocol_api::{Deleted, Listing, OperationRequest, Versions};
 use protocol_base::{Cid, Fault, Kind};
 use reqwest::Method;
 
 use crate::args::Remove;
 use crate::args::parse::usage_fault;
 use crate::common::confirm::confirm;
-use crate::common::removal::{REQUESTS_IN_FLIGHT, Removals, RemovedRow, purge};
+use crate::common::removal::{Removals, RemovedRow, purge, remove_all};
 use crate::common::{suggest, trash, vacated};
 use crate::paths::presence::{self, Presence};
 use crate::paths::{Resolver, Target, Use, folder_fault, name_of, not_pinned};
+
+/// Concurrent requests. Each waits for a metadata commit.
+const REQUESTS_IN_FLIGHT: usize = 16;
 
 /// Removes every target in order, and prints what was removed.
 ///
@@ -198,40 +202,28 @@ async fn remove_pin(endpoints: &Endpoints, cid: Cid, report: &mut Removals) -> R
     report.add(RemovedRow { cid: Some(cid.to_string()), ..RemovedRow::default() })
 }
 
-/// Removes a folder, one page of its listing at a time.
+/// Removes the object with this key, and the folder of that name.
 async fn remove_folder(
     endpoints: &Endpoints,
     location: &BucketPrefix,
     report: &mut Removals,
 ) -> Result<(), Failure> {
     let invalid = |reason| Fault::new(Kind::Invalid, format!("cannot remove {location}: {reason}"));
-    let removed_before = report.count;
-    let (at, folder) = location.exact_and_folder().map_err(invalid)?;
-    if let Some(name) = at
-        && let Some(removed) = delete(endpoints, &name).await?
-    {
-        report.add(removed)?;
-    }
-    let mut pages = Pages::new(endpoints, list_request(&folder, false), None, None);
-    while let Some(page) = pages.next::<Listing>().await? {
-        // Reject the keys `.` and `..`, whose URLs would lead to another object.
-        let names = page.objects.iter().filter_map(|object| object.key.as_deref());
-        let names = names.map(|key| Name::new(&location.bucket, key).map_err(invalid));
-        let removals =
-            stream::iter(names).map(|name| async move { delete(endpoints, &name?).await });
-        let mut removals = removals.buffered(REQUESTS_IN_FLIGHT);
-        while let Some(removed) = removals.try_next().await? {
-            removed.map_or(Ok(()), |removed| report.add(removed))?;
+    let mut is_file = false;
+    if let (Some(name), _) = location.exact_and_folder().map_err(invalid)? {
+        let request =
+            ApiRequest::write(Method::DELETE, name.path("objects"), format!("remove {name}"));
+        let deleted: Deleted = request.send(endpoints).await?;
+        is_file = deleted.existed;
+        if is_file {
+            report.add(row_of(deleted))?;
         }
     }
-    if report.count == removed_before {
-        let detail = format!("cannot remove {location}: no object has this prefix");
-        return Err(Fault::new(Kind::NotFound, detail).into());
-    }
-    Ok(())
+    let body = OperationRequest::Delete { folder: folder_name(location), owner: None };
+    remove_all(endpoints, location, &body, is_file, report).await
 }
 
-/// Removes the older versions of objects. As in `purge`, a locked one does not stop the others.
+/// Removes the older versions of objects. A locked one does not stop the others.
 async fn remove_history(
     endpoints: &Endpoints,
     location: &BucketPrefix,
@@ -295,19 +287,6 @@ async fn remove_older(
     Ok(results)
 }
 
-/// Removes an object if it exists.
-async fn delete(endpoints: &Endpoints, name: &Name) -> Result<Option<RemovedRow>, Fault> {
-    let operation = format!("remove {name}");
-    let request = ApiRequest::write(Method::DELETE, name.path("objects"), operation);
-    let deleted: Deleted = request.send(endpoints).await?;
-    Ok(deleted.existed.then(|| row_of(deleted)))
-}
-
 fn row_of(deleted: Deleted) -> RemovedRow {
-    RemovedRow {
-        bucket: Some(deleted.bucket),
-        key: Some(deleted.key),
-        version: deleted.version,
-        ..RemovedRow::default()
-    }
+    RemovedRow::of(&deleted.bucket, deleted.key, deleted.version)
 }

@@ -106,7 +106,7 @@ fn restoring_a_folder_leaves_out_what_was_deleted_before_it_had_readers() {
         home.ok("rm home-admin/album/weeded");
         home.ok(share);
         home.ok("rm home-admin/album/inner/mistake");
-        home.fails("restore -r home-admin/album", "weeded stays deleted");
+        home.fails("restore -r home-admin/album", "weeded: it stays deleted");
         let at = str::from_utf8(&now).unwrap().trim();
         home.fails(&format!("restore -r home-admin/album --at {at}"), "weeded stays deleted");
         let files = home.ok("ls -r home-admin");

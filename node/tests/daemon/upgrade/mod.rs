@@ -19,7 +19,7 @@ use super::damage::json;
 use super::process::Daemon;
 
 /// From format 5, each single peer's fixture has a blocks directory.
-const FIXTURE_DISK: &str = "--blocks-dir=data/hdd";
+pub(super) const FIXTURE_DISK: &str = "--blocks-dir=data/hdd";
 const WITH_S3: &str = "--s3=127.0.0.1:0";
 const RAISED: &str = "raised the cluster's feature level";
 

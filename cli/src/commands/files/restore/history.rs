@@ -44,6 +44,16 @@ impl Planner<'_> {
         output::warning(&format!("the time is {at} ({})", at.utc()));
         summary.at = Some(at.utc());
         summary.undo_at = pages.last().map(|page| page.undo_at.clone());
+        let moved_in = pages.iter().flat_map(|page| &page.moved_in);
+        for key in
+            BTreeSet::from_iter(moved_in.filter(|key| trash::covers(target, *recursive, key)))
+        {
+            output::warning(&format!(
+                "{}/{key} stays, because it was moved here from elsewhere",
+                target.bucket
+            ));
+            summary.changed_since.push(key.clone());
+        }
         let mut steps: Vec<RestoreStep> = pages.into_iter().flat_map(|page| page.steps).collect();
         steps.retain(|step| trash::covers(target, *recursive, &step.key));
         steps.dedup_by(|one, other| one.key == other.key);
@@ -55,7 +65,7 @@ impl Planner<'_> {
             output::warning(&format!(
                 "{target} is a folder; for the whole folder, run `{command}`"
             ));
-        } else if steps.is_empty() {
+        } else if steps.is_empty() && summary.changed_since.is_empty() {
             output::warning(&format!(
                 "nothing in {target} has changed since then, or it does not exist"
             ));

@@ -1,8 +1,8 @@
 //! `shoal restore`: brings back an older version, deleted objects, or the state at an earlier time,
 //! or undoes a row of activity.
 //!
-//! The whole plan is read before the first change, and each change requires the version that the
-//! plan saw. An object that someone else writes meanwhile is therefore reported and left alone.
+//! The cluster restores a folder from the trash by itself. Otherwise the whole plan is read before the first
+//! change, and each change requires the version that the plan saw. An object that someone else writes meanwhile is therefore reported and left alone.
 
 mod history;
 #[cfg(test)]
@@ -19,9 +19,10 @@ use cli_base::output;
 use cli_base::target::{BucketPrefix, Name, segment};
 use cli_client::endpoint::Endpoints;
 use cli_client::moves::restore_shares;
+use cli_client::operations::folder_name;
 use cli_client::request::ApiRequest;
 use cli_transfer::report::Report;
-use protocol_api::{ObjectOp, RestoreCheck, RestoreForecast};
+use protocol_api::{ObjectOp, OperationFile, OperationRequest, RestoreCheck, RestoreForecast};
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
 use serde::Serialize;
@@ -29,7 +30,7 @@ use serde::Serialize;
 use self::history::Planner;
 use self::procedure::{Change, Changes, RestoreMode, RestoreResult, RestoreSite};
 use crate::args::Restore;
-use crate::common::{suggest, trash};
+use crate::common::{operation, suggest, trash};
 use crate::paths::{Resolver, Use, name_of};
 use crate::render;
 use crate::render::totals::Totals;
@@ -43,7 +44,7 @@ struct Summary {
     at: Option<String>,
     undo_at: Option<String>,
     dry_run: bool,
-    /// The files that an undo leaves alone.
+    /// The files that stay, because someone has changed them or moved them in since.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     changed_since: Vec<String>,
     #[serde(flatten)]
@@ -62,12 +63,16 @@ pub(crate) async fn run(paths: &Resolver<'_>, args: &Restore, json: bool) -> Res
     let report = Report::new(true);
     let target = &if args.undo.is_some() { target.to_folder() } else { target.clone() };
     let planner = Planner { endpoints, target, args, report: &report };
+    let (mut restores_folder, mut folder_status) = (false, Ok(()));
     let changes = match (&args.at, args.undo) {
         (Some(at), _) => Box::pin(planner.to_time(at, &mut summary)).await?,
         (None, Some(id)) => Box::pin(planner.undo(id, &mut summary)).await?,
-        (None, None) => Changes::from_trash(
-            Box::pin(selection::from_trash(endpoints, target, args, &report)).await?,
-        ),
+        (None, None) => {
+            let versions;
+            (versions, restores_folder) =
+                Box::pin(selection::from_trash(endpoints, target, args, &report)).await?;
+            Changes::from_trash(versions)
+        }
     };
     let totals = (!json && !args.dry_run && !output::shows_ids())
         .then(|| [Totals::of("Restored"), Totals::of("Deleted")]);
@@ -75,6 +80,9 @@ pub(crate) async fn run(paths: &Resolver<'_>, args: &Restore, json: bool) -> Res
     let mut runner = Runner { endpoints, target, args, json, report, totals };
     let mode = RestoreMode { dry_run: args.dry_run, force: args.force };
     summary.result = procedure::restore(&runner, changes, mode).await?;
+    if restores_folder {
+        folder_status = Box::pin(runner.restore_folder(&mut summary.result)).await?;
+    }
     drop(runner.totals.take());
     if let Some(at) = summary.at.as_ref().filter(|_| !args.dry_run) {
         match restore_shares(endpoints, target, at).await {
@@ -98,7 +106,7 @@ pub(crate) async fn run(paths: &Resolver<'_>, args: &Restore, json: bool) -> Res
     }
     let printed =
         if json { output::json(&summary) } else { summary.print(target, args, has_totals) };
-    runner.report.status().and(printed)
+    runner.report.status().and(folder_status).and(printed)
 }
 
 async fn restore_version(
@@ -132,13 +140,53 @@ struct Runner<'a> {
     totals: Option<[Totals; 2]>,
 }
 
-const fn verb(change: &Change) -> &'static str {
-    if change.is_deletion { "delete" } else { "restore" }
+const fn verb(is_deletion: bool) -> &'static str {
+    if is_deletion { "delete" } else { "restore" }
 }
 
 impl Runner<'_> {
     fn operation(&self, change: &Change) -> String {
-        format!("{} {}/{}", verb(change), self.target.bucket, change.key)
+        format!("{} {}/{}", verb(change.is_deletion), self.target.bucket, change.key)
+    }
+
+    /// Has the cluster bring back the deleted files of the target folder, and returns the status of that.
+    async fn restore_folder(
+        &self,
+        result: &mut RestoreResult,
+    ) -> Result<Result<(), Failure>, Fault> {
+        let (what, has_file) =
+            (format!("restore {}", self.target), *result != RestoreResult::default());
+        let (folder, force) = (folder_name(self.target), self.args.force);
+        let body = OperationRequest::Restore { folder, deletion: None, force };
+        let note = |file: OperationFile| {
+            self.show(&file.key, false);
+            result.restored.push(file.key);
+        };
+        let mut report = match operation::run(self.endpoints, &body, &what, note).await {
+            Err(fault) if fault.kind == Kind::NotFound && has_file => return Ok(Ok(())),
+            Err(fault) if fault.kind == Kind::NotFound => {
+                return Err(selection::not_in_trash(self.target));
+            }
+            report => report?,
+        };
+        for file in report.refused.extract_if(.., |it| it.error.kind == Kind::NotFound.name()) {
+            output::warning(&format!("{}/{} has no version left", self.target.bucket, file.key));
+            report.refused_count -= 1;
+        }
+        result.failed.extend(report.refused.iter().map(|file| file.key.clone()));
+        result.notices.extend(report.notices.drain(..));
+        Ok(operation::conclude(&report, &what))
+    }
+
+    fn show(&self, key: &str, is_deletion: bool) {
+        let (name, verb) = (format!("{}/{key}", self.target.bucket), verb(is_deletion));
+        match (&self.totals, self.json, self.args.dry_run) {
+            (Some([_, deleted]), ..) if is_deletion => deleted.add(&name, None),
+            (Some([restored, _]), ..) => restored.add(&name, None),
+            (None, true, _) => {}
+            (None, false, true) => self.report.line(&format!("would {verb} {name}")),
+            (None, false, false) => self.report.line(&format!("{verb}d {name}")),
+        }
     }
 }
 
@@ -159,18 +207,7 @@ impl RestoreSite for Runner<'_> {
     }
 
     fn report_done(&self, change: &Change) {
-        let bucket = &self.target.bucket;
-        if let Some([restored, deleted]) = &self.totals {
-            let totals = if change.is_deletion { deleted } else { restored };
-            return totals.add(&format!("{bucket}/{}", change.key), None);
-        }
-        match (self.json, self.args.dry_run) {
-            (true, _) => {}
-            (false, true) => self.report.line(&format!("would {}", self.operation(change))),
-            (false, false) => {
-                self.report.line(&format!("{}d {bucket}/{}", verb(change), change.key))
-            }
-        }
+        self.show(&change.key, change.is_deletion);
     }
 
     fn report_refused(&self, change: &Change, reason: Fault) {

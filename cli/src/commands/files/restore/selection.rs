@@ -19,8 +19,8 @@ use crate::paths::presence::{self, Presence};
 const NOT_IN_TRASH: &str = "the trash holds nothing there; in a bucket that keeps versions, --at \
                             TIME also undoes renames and overwrites";
 
-/// Returns the version to bring back for each key. It reports and leaves out those files of a folder
-/// that would gain readers.
+/// Returns the version to bring back for each key, and whether the cluster is to restore the folder of
+/// the target's name. A dry run lists that folder's files instead, and reports those that would gain readers.
 ///
 /// Without `-r`, a folder is restored only if all of it was deleted and it would stay private.
 pub(super) async fn from_trash(
@@ -28,14 +28,15 @@ pub(super) async fn from_trash(
     target: &BucketPrefix,
     args: &Restore,
     report: &Report,
-) -> Result<BTreeMap<String, String>, Fault> {
+) -> Result<(BTreeMap<String, String>, bool), Fault> {
     let recursive = &args.recursive;
     let fault = |kind, reason: &str| Fault::new(kind, format!("cannot restore {target}: {reason}"));
     let needs_recursive = |reason: &str| {
         let command = suggest::recursive().unwrap_or_else(|| "shoal restore -r".to_owned());
         fault(Kind::Invalid, &format!("{reason}; to restore its deleted files, run `{command}`"))
     };
-    let mut entries = trash::entries(endpoints, target, *recursive).await?;
+    let mut entries = Vec::from_iter(trash::file_entry(endpoints, target, *recursive).await?);
+    let mut is_folder = *recursive;
     if entries.is_empty() && !recursive {
         match presence::of(endpoints, target).await? {
             Presence::File | Presence::Both => {
@@ -45,11 +46,12 @@ pub(super) async fn from_trash(
             Presence::DeletedFolder if !stays_private(endpoints, target).await => {
                 return Err(needs_recursive("it is a folder that may be public once it is back"));
             }
-            Presence::DeletedFolder | Presence::DeletedFile => {
-                entries = trash::entries(endpoints, target, true).await?;
-            }
+            Presence::DeletedFolder | Presence::DeletedFile => is_folder = true,
             Presence::Nothing => {}
         }
+    }
+    if is_folder && args.dry_run {
+        (entries, is_folder) = (trash::entries(endpoints, target, true).await?, false);
     }
     let withheld: Vec<_> = entries.extract_if(.., |it| is_withheld(target, args, it)).collect();
     withheld.iter().for_each(|entry| report.fail(withheld_fault(target, &entry.key)));
@@ -60,11 +62,15 @@ pub(super) async fn from_trash(
         Some((entry.key, entry.version?))
     });
     let versions: BTreeMap<_, _> = versions.collect();
-    if versions.is_empty() && withheld.is_empty() {
-        Err(fault(Kind::NotFound, NOT_IN_TRASH))
+    if versions.is_empty() && withheld.is_empty() && !is_folder {
+        Err(not_in_trash(target))
     } else {
-        Ok(versions)
+        Ok((versions, is_folder))
     }
+}
+
+pub(super) fn not_in_trash(target: &BucketPrefix) -> Fault {
+    Fault::new(Kind::NotFound, format!("cannot restore {target}: {NOT_IN_TRASH}"))
 }
 
 pub(super) fn is_withheld(target: &BucketPrefix, args: &Restore, entry: &TrashEntry) -> bool {
