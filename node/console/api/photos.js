@@ -1,6 +1,6 @@
 // The user's photos and videos, by the date on which they were taken.
 
-import { apiUrl, request } from "./client.js";
+import { allPages, apiUrl, request } from "./client.js";
 
 /** @typedef {import("./types.js").Photo} Photo */
 
@@ -24,4 +24,32 @@ export function listMonths(signal) {
  */
 export function listPhotos(query, signal) {
   return request("GET", apiUrl(["photos"], query), { signal });
+}
+
+/**
+ * Lists the whole timeline of one folder and its subfolders.
+ * @param {string} bucket
+ * @param {string} prefix
+ * @param {AbortSignal} signal
+ */
+export function listFolderPhotos(bucket, prefix, signal) {
+  /** @type {(after?: string) => ReturnType<typeof listPhotos>} */
+  const list = (after) =>
+    request("GET", apiUrl(["photos"], { bucket, prefix, after, limit: PHOTO_ROWS_MAX }), {
+      signal,
+    });
+  return allPages("photos", list, signal);
+}
+
+/**
+ * Lists the photos and videos that have a file's content, including that file.
+ * @param {{ cid: string | null, size: number }} file
+ * @param {AbortSignal} signal
+ */
+export async function listCopies({ cid, size }, signal) {
+  // Search has no filter for a CID. Only the files of the timeline match `taken:`.
+  const query = { q: `size:${size} taken:<=9999`, local: true, limit: PHOTO_ROWS_MAX };
+  /** @type {(after?: string) => Promise<import("./types.js").SearchResults>} */
+  const list = (after) => request("GET", apiUrl(["search"], { ...query, after }), { signal });
+  return (await allPages("hits", list, signal)).filter((hit) => hit.cid === cid);
 }

@@ -66,7 +66,7 @@ export function sizeField(label, size, options = {}) {
 }
 
 /**
- * @param {string} label
+ * @param {unknown} label
  * @param {string} name
  * @param {boolean} checked
  */

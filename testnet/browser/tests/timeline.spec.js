@@ -1,7 +1,8 @@
-// The Photos page, with mocked listings so that a library can be large and change on demand.
+// The Photos page. Some tests mock its listings, so that a library can be large and change on demand.
 
-import { expect, test } from "../support/fixtures.js";
-import { photo } from "../support/samples.js";
+import { expect, test, testWithOwnCluster } from "../support/fixtures.js";
+import { createMember, shareFromHome } from "../support/members.js";
+import { photo, takenAt } from "../support/samples.js";
 import { expectViewed, viewerOf } from "../support/viewer.js";
 
 // Far from UTC, where converting a date taken would change its day.
@@ -113,3 +114,86 @@ test("the timeline recovers from errors and follows changes", async ({
   await page.reload();
   await expect(page.getByText("No photos yet")).toBeVisible();
 });
+
+/** Stores files in a member's home, and waits until the timeline has `tiles` dated items. */
+async function fillHome(member, files, tiles) {
+  for (const [key, body] of Object.entries(files)) await member.put(member.home, key, body);
+  await expect
+    .poll(async () => {
+      const { months, pending } = await member.api("GET", "photos/months");
+      return pending ? undefined : months.reduce((sum, { count }) => sum + count, 0);
+    })
+    .toBe(tiles);
+}
+
+testWithOwnCluster(1)(
+  "a Live Photo is moved and deleted with its clip",
+  async ({ ui, page, cluster, expectedErrors }) => {
+    expectedErrors.push(/thumbnails.*\.MOV/);
+    const ann = await createMember(cluster, "ann");
+    const files = {
+      "live.JPG": await photo(page, 1),
+      "live.MOV": "clip",
+      "old.JPG": takenAt(await photo(page, 2), "2019-05-01T12:00:00"),
+      "old.MOV": "a later video with the same number",
+      "Trip/notes.txt": "text",
+    };
+    await fillHome(ann, files, 3);
+    await ui.signIn("photos", {}, ann.token);
+    await ui.select("live.JPG");
+    await ui.click("Move 1 selected");
+    await ui.pickFolder("Trip");
+    await ui.complete("Move here");
+    const others = ["Trip/notes.txt", "old.JPG", "old.MOV"];
+    expect(await ann.keys(ann.home)).toEqual(["Trip/live.JPG", "Trip/live.MOV", ...others]);
+
+    await expect(ui.link("live.JPG")).toHaveAttribute("href", /Trip/);
+    await ui.select("live.JPG", "old.JPG");
+    await ui.click("Delete 2 selected");
+    await ui.complete("Delete");
+    expect(await ann.keys(ann.home)).toEqual(["Trip/notes.txt", "old.MOV"]);
+    await ui.click("Undo");
+    await expect.poll(() => ann.keys(ann.home)).toHaveLength(5);
+  },
+);
+
+testWithOwnCluster(1)(
+  "moving or deleting a photo asks which of its copies",
+  async ({ ui, page, cluster }) => {
+    const [ann, ben] = [await createMember(cluster, "ann"), await createMember(cluster, "ben")];
+    const jpeg = await photo(page, 1);
+    await fillHome(ann, { "Filed/a.jpg": jpeg, "Camera/b.jpg": jpeg, "c.jpg": jpeg }, 1);
+    for (const [folder, access] of [
+      ["Lent/", "read"],
+      ["Ours/", "write"],
+    ]) {
+      await ben.put(ben.home, `${folder}d.jpg`, jpeg);
+      await shareFromHome(ben, folder, ann, access);
+    }
+    await ben.put(ben.home, "Ours/d.mov", "clip");
+    await ui.signIn("photos", {}, ann.token);
+    await ui.select("a.jpg");
+    await ui.click("Move 1 selected");
+    await expect(ui.dialog.getByLabel("My files/Filed/a.jpg")).toBeChecked();
+    await ui.complete("Cancel");
+
+    await ui.click("Delete 1 selected");
+    await expect(ui.dialog.getByLabel("You cannot change these copies")).toHaveText("Lent/d.jpg");
+    await ui.submit("Continue");
+    await expect(ui.dialog).toContainText("Choose at least one copy");
+    await ui.inspect("copies");
+    await ui.dialog.getByLabel("My files/Camera/b.jpg").check();
+    await ui.submit("Continue");
+    await ui.complete("Delete");
+    expect(await ann.keys(ann.home)).toEqual(["Filed/a.jpg", "c.jpg"]);
+
+    await ui.click("Delete 1 selected");
+    await ui.dialog.getByLabel("All of these").check();
+    await ui.submit("Continue");
+    await ui.submit("Delete");
+    await expect(ui.dialog).toContainText("d.mov");
+    await ui.complete("Delete");
+    expect(await ann.keys(ann.home)).toEqual([]);
+    expect(await ben.keys(ben.home)).toEqual(["Lent/", "Lent/d.jpg", "Ours/"]);
+  },
+);

@@ -110,8 +110,8 @@ function canDownload(item) {
   return "key" in item ? isDownloadable(item) : !item.origin;
 }
 
-/** @param {Group} group */
-function canOrganise({ place }) {
+/** @param {Pick<Group, "place">} group */
+export function canOrganise({ place }) {
   return place !== undefined && canWrite(place) && place.share?.kind !== "file";
 }
 
@@ -187,17 +187,20 @@ export function actionsOn(items, list, onGone = () => {}) {
   async function perform({ label, run, change, removes }) {
     if (!change) return groups.forEach((group) => run?.(group));
     const { name } = currentRoute();
+    let isGone = false;
     try {
-      for (const { items, place } of groups) {
-        const entries = await entriesOf(items);
+      const files = removes && list.filesOf ? await list.filesOf(items, label) : items;
+      for (const { items: group, place } of groupByPlace(files, list)) {
+        const entries = await entriesOf(group);
         const hasLeft = currentRoute().name !== name;
         if (!place || hasLeft || !(await change(entries, place, onGone))) break;
-        deselect(items, list);
-        if (removes) onGone();
+        deselect(group, list);
+        if (removes) isGone ||= group.some((file) => items.includes(file));
       }
     } catch (error) {
-      toastError(`Cannot ${label.toLowerCase()}`, error);
+      if (currentRoute().name === name) toastError(`Cannot ${label.toLowerCase()}`, error);
     }
+    if (isGone) onGone();
     list.reload();
   }
 

@@ -20,6 +20,8 @@ import { ENTRIES_MAX, entryLink, nameOf } from "./listing.js";
  * @property {() => unknown} selectAll
  * @property {(item: Item, isRange: boolean) => unknown} toggle
  * @property {(item: Item) => import("../../api/types.js").Bucket | undefined} placeOf
+ * @property {(items: Item[], action: string) => Promise<Item[]>} [filesOf] What to move or delete,
+ *   if an item can stand for several files.
  * @property {() => unknown} reload
  */
 

@@ -3,8 +3,10 @@
 import { loadBucket, placeAt } from "../../api/places.js";
 import { Resource } from "../../lib/resource.js";
 import { toastError } from "../../ui/toast.js";
+import { canOrganise } from "../files/actions.js";
 import { ENTRIES_MAX } from "../files/listing.js";
 import { Selection, itemId } from "../files/selection.js";
+import { filesOfTiles } from "./tile-files.js";
 import { firstPhotos, totalCount } from "./timeline.js";
 
 /** @import { Photo } from "../../api/photos.js" */
@@ -27,6 +29,12 @@ export function photoList({ months, shown, reload }, signal) {
     const bucket = buckets.get(name) ?? new Resource(signal, (signal) => loadBucket(name, signal));
     buckets.set(name, bucket);
     return bucket.value;
+  }
+
+  /** @param {import("../files/listing.js").ListedFile} file */
+  async function canChange(file) {
+    if (!bucketNamed(file.bucket)) await buckets.get(file.bucket)?.reload();
+    return canOrganise({ place: list.placeOf(file) });
   }
 
   /**
@@ -68,6 +76,8 @@ export function photoList({ months, shown, reload }, signal) {
       const bucket = bucketNamed(item.bucket);
       return bucket && placeAt(bucket, /** @type {Photo} */ (item).key);
     },
+    filesOf: (items, action) =>
+      filesOfTiles(/** @type {Photo[]} */ (items), action, canChange, signal),
   };
 
   const failed = () => [...buckets.values()].filter(({ error }) => error);
