@@ -26,6 +26,8 @@ export interface Slide extends MediaSources {
   download: () => unknown;
   /** Further controls. They call `replace` after a rename, and without a slide once the file is gone. */
   controls?: (replace: (slide?: Slide) => void) => unknown;
+  /** Calls `restore` if the removed file comes back before the signal aborts. */
+  onRestored?: (restore: (slide: Slide) => void, signal: AbortSignal) => void;
 }
 
 export type Direction = -1 | 1;

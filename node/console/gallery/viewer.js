@@ -52,6 +52,7 @@ class Viewer {
   #isStepping = false;
   #stepError = "";
   #isClosing = false;
+  #closed = new AbortController();
   #wantsDetails = false;
   #prefetched = new Image();
   /**
@@ -92,6 +93,7 @@ class Viewer {
 
   #remove() {
     this.#isClosing = true;
+    this.#closed.abort();
     this.#stopLoading();
     for (const dialog of document.querySelectorAll("dialog")) dialog.close();
     this.#dialog.remove();
@@ -132,11 +134,24 @@ class Viewer {
     const removed = this.#cursor;
     this.#replaced.set(removed.index, slide);
     if (slide) this.#show({ ...removed, slide });
+    else {
+      removed.slide.onRestored?.(
+        (slide) => this.#restore({ ...removed, slide }),
+        this.#closed.signal,
+      );
+    }
     if (this.#cursor === removed) await this.#step(1);
     if (this.#cursor === removed) await this.#step(-1);
     if (this.#cursor === removed) this.#close();
     this.#redrawKeepingFocus();
   };
+
+  /** @param {SlideCursor} cursor */
+  #restore(cursor) {
+    this.#replaced.set(cursor.index, cursor.slide);
+    this.#show(cursor);
+    this.#redrawKeepingFocus();
+  }
 
   /** @param {SlideCursor} cursor */
   #show(cursor) {

@@ -109,6 +109,26 @@ test("the preview steps through the folder in its order", async ({ ui, page, clu
   await expect(ui.button("Upload files")).toBeVisible();
 });
 
+test("undoing a deletion brings the photo back into the viewer", async ({ ui, page, cluster }) => {
+  await cluster.putCopies("undone", ["a.jpg", "b.jpg", "c.jpg"], await photo(page, 7));
+  const viewer = viewerOf(page);
+  await ui.signIn("folder", { bucket: "undone" });
+  await ui.link("b.jpg").click();
+  // The second deletion needs the version that the first undo made.
+  for (let round = 0; round < 2; round += 1) {
+    await ui.click("More actions", viewer);
+    await page.getByRole("menuitem", { name: "Delete" }).click();
+    await ui.submit("Delete");
+    await expect(viewer).toContainText("2 of 2");
+    await ui.click("Undo", viewer);
+    await expect(viewer).toContainText("2 of 3");
+    await page.keyboard.press("ArrowLeft");
+    await expectViewed(page, "a.jpg");
+    await page.keyboard.press("ArrowRight");
+    await expectViewed(page, "b.jpg");
+  }
+});
+
 test("the viewer steps through a folder's photos and videos, and Back closes it", async ({
   ui,
   page,

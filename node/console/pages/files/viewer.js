@@ -1,7 +1,13 @@
 // Presents stored files to the photo grid and the viewer.
 
 import { apiUrl, isAddressable } from "../../api/client.js";
-import { fileDate, findObject, isDownloadable, objectUrl } from "../../api/objects.js";
+import {
+  fileDate,
+  findObject,
+  folderEvents,
+  isDownloadable,
+  objectUrl,
+} from "../../api/objects.js";
 import { isPlainClick } from "../../gallery/grid.js";
 import { control, listCursor, openViewer } from "../../gallery/viewer.js";
 import { baseName, date } from "../../lib/format.js";
@@ -70,10 +76,24 @@ export function slideOf(file, date, list) {
     ${share ? control(share.icon, share.label, share.run) : nothing}
     ${menuButton("More actions", actions)} ${toastView()}`;
   }
+  /** @type {NonNullable<Slide["onRestored"]>} */
+  function onRestored(restore, viewerSignal) {
+    const restored = new AbortController();
+    const signal = AbortSignal.any([viewerSignal, restored.signal]);
+    async function check() {
+      // After a failed lookup, the viewer keeps skipping the file.
+      const object = await findObject(file, signal).catch(() => undefined);
+      if (signal.aborted || object?.cid !== file.cid) return;
+      restored.abort();
+      restore(slideOf({ ...file, ...object }, date, list));
+    }
+    folderEvents.addEventListener("change", check, { signal });
+  }
   return {
     ...sourcesOf(file),
     date,
     controls,
+    onRestored,
     name: baseName(file.key),
     href: objectLink(file),
     download: () => download(file.key, (download) => objectUrl(file, { download })),
