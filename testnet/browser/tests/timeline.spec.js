@@ -197,3 +197,27 @@ testWithOwnCluster(1)(
     expect(await ben.keys(ben.home)).toEqual(["Lent/", "Lent/d.jpg", "Ours/"]);
   },
 );
+
+testWithOwnCluster(1)("Photos uploads into a folder", async ({ ui, page, cluster }) => {
+  const ann = await createMember(cluster, "ann");
+  const file = async (name, seed) => ({
+    name,
+    mimeType: "image/jpeg",
+    buffer: takenAt(await photo(page, seed), `2024-0${seed}-01T12:00:00`),
+  });
+  await ui.signIn("photos", {}, ann.token);
+  await ui.choose("Upload photos", [await file("a.jpg", 1), await file("b.jpg", 9)]);
+  await ui.complete("Upload here");
+  await expect(ui.region("January 2024").getByRole("link")).toHaveCount(1);
+  await expect(ui.region("September 2024").getByRole("link")).toHaveCount(1);
+  expect(await ann.keys(ann.home)).toEqual(["Photos/a.jpg", "Photos/b.jpg"]);
+  await ui.closeUploads();
+  await ui.inspect("upload");
+
+  await shareFromHome(ann, "Photos/", await createMember(cluster, "ben"), "read");
+  await ui.choose("Upload photos", await file("c.jpg", 3));
+  await expect(ui.dialog).toContainText("Shared");
+  await ui.pickFolder("My files");
+  await ui.complete("Upload here");
+  await expect.poll(() => ann.keys(ann.home)).toContain("c.jpg");
+});

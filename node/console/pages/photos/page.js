@@ -9,13 +9,14 @@ import { html, nothing, repeat } from "../../lib/lit.js";
 import { Resource } from "../../lib/resource.js";
 import { currentRoute, saveQuery } from "../../lib/routes.js";
 import { debounce, every, redrawNow, withInput } from "../../lib/view.js";
-import { button, emptyState, loaded, notice } from "../../ui/elements.js";
+import { button, emptyState, iconButton, loaded, notice } from "../../ui/elements.js";
 import { uploadEvents } from "../../uploads/queue.js";
 import { itemCheckbox, listenToList, selectOnClick, selectionBar } from "../files/list.js";
 import { slideOf } from "../files/viewer.js";
 import { HEADING_PIXELS, TimelineLayout } from "./layout.js";
 import { photoList } from "./list.js";
 import { Month, neighbourOf, totalCount, trimCache } from "./timeline.js";
+import { uploadPhotos } from "./upload.js";
 
 /** @import { Photo } from "../../api/photos.js" */
 /** @import { Slide, SlideCursor } from "../../gallery/types.js" */
@@ -274,7 +275,7 @@ export function photosPage(params, signal) {
           "image",
           "No photos yet",
           hint,
-          html`<a href="#/files">Upload some in Files</a>`,
+          button("Upload some", uploadPhotos, { icon: "upload", style: "primary" }),
         );
       return html`<div class="card">${loaded(summary, "your photos", empty)}</div>`;
     }
@@ -303,7 +304,8 @@ export function photosPage(params, signal) {
       <header>
         <h1>Photos</h1>
         <span class="muted grow">${description()}</span>
-        ${monthPicker()} ${selectionBar(list)}
+        ${monthPicker()} ${iconButton("upload", "Upload photos", uploadPhotos)}
+        ${selectionBar(list)}
       </header>
       <div class="timeline" .style=${`height: ${height()}px`}>
         ${repeat(shown, ({ month }) => month.name, section)}
