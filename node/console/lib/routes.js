@@ -59,10 +59,11 @@ export function bucketLink(name) {
 
 /**
  * @param {import("../api/types.js").ObjectName} name
- * @param {number | null} [page] The page at which a PDF opens.
+ * @param {import("../api/types.js").Snippet | null} [snippet] Where the preview opens.
  */
-export function objectLink({ origin, bucket, key }, page) {
-  return withQuery(origin ? "#/remote-file" : "#/object", { origin, bucket, key, page });
+export function objectLink({ origin, bucket, key }, snippet) {
+  const query = { origin, bucket, key, page: snippet?.page, passage: snippet?.text };
+  return withQuery(origin ? "#/remote-file" : "#/object", query);
 }
 
 /** @param {import("../api/types.js").ObjectName} name */

@@ -24,6 +24,28 @@ test("a new bucket's PDF is found by its text and opens at the page @pdf", async
   await expect(page.getByTitle("PDF preview")).toHaveAttribute("src", /#page=3&/);
 });
 
+test("a hit in a long document opens at its passage", async ({ ui, cluster }) => {
+  const filler = (lines) => "Nothing of note happened.\r\n".repeat(lines);
+  // The last two are beyond the part of a file that a preview loads, and within markup.
+  const files = [
+    ["near.txt", "narwhal", `${filler(500)}A narwhal (1+1)\r\n\tsurfaced.\r\n${filler(500)}`],
+    ["far.txt", "dugong", `${filler(9000)}A dugong surfaced.\r\n${filler(9000)}`],
+    ["page.html", "manatee", `<p>${filler(500).replaceAll("\r", "<p>")}A <b>manatee</b> surfaced.`],
+  ];
+  await cluster.api("PUT", "buckets/logbooks", { index_contents: true });
+  await ui.signIn();
+  for (const [key, word, text] of files) {
+    const type = key.endsWith(".html") ? "text/html" : "text/plain";
+    await cluster.put("logbooks", key, text, { type });
+    await expect.poll(() => cluster.hitCount(word)).toBe(1);
+    await ui.open("search", { q: word });
+    await ui.link(`logbooks/${key}`).click();
+    const mark = ui.region("Preview").locator("mark");
+    await expect(mark).toContainText(word);
+    await expect(mark).toBeInViewport();
+  }
+});
+
 test("an empty result leads to the switch, and snippets stay text", async ({ ui, cluster }) => {
   // An empty result links to the first few buckets by name.
   const bucket = "abstracts";

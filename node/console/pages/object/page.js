@@ -45,7 +45,7 @@ const HOLDERS_SHOWN_MAX = 6;
 /** @type {import("../../lib/routes.js").Page} */
 export function objectPage(params, signal) {
   const name = { bucket: params.get("bucket") ?? "", key: params.get("key") ?? "" };
-  const preview = createPreview(signal, Number(params.get("page")));
+  const preview = createPreview(signal, params);
   const searchable = createSearchable(signal);
   const holders = createHolders(signal);
   const pages = new PagedResource(signal, async (after, signal) => {

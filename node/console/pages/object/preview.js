@@ -21,14 +21,15 @@ export function reducedUrl(object) {
 /**
  * Returns a view that loads each version's preview once.
  * @param {AbortSignal} signal
- * @param {number} page The page at which a PDF opens, or 0.
+ * @param {URLSearchParams} params A PDF opens at their `page`, and text at their `passage`.
  */
-export function createPreview(signal, page) {
+export function createPreview(signal, params) {
+  const [page, passage] = [Number(params.get("page")), params.get("passage") ?? ""];
   /** @type {{ version: string, view: View } | undefined} */
   let shown;
   return (/** @type {StoredObject} */ object) => {
     if (!shown || shown.version !== object.version) {
-      shown = { version: object.version, view: previewOf(object, page, signal) };
+      shown = { version: object.version, view: previewOf(object, page, passage, signal) };
     }
     return keyed(shown, html`<div class="preview">${shown.view()}</div>`);
   };
@@ -37,10 +38,11 @@ export function createPreview(signal, page) {
 /**
  * @param {StoredObject} object
  * @param {number} page
+ * @param {string} passage
  * @param {AbortSignal} signal
  * @returns {View}
  */
-function previewOf(object, page, signal) {
+function previewOf(object, page, passage, signal) {
   const { size, version } = object;
   // Only a PDF has pages. Search recognises one by its bytes, whatever its name and stored type.
   const type = page > 0 ? "application/pdf" : previewType(object);
@@ -59,9 +61,9 @@ function previewOf(object, page, signal) {
   const reduced = reducedUrl(object);
   if (reduced) return photoPreview(reduced, url);
   if (kind === "image" || kind === "audio" || kind === "video") return mediaPreview(kind, url);
-  if (type !== "application/pdf") return textPreview(object, signal);
+  if (type !== "application/pdf") return textPreview(object, passage, signal);
   if (!navigator.pdfViewerEnabled) {
-    return documentPreview(object, "This browser has no PDF viewer.", signal);
+    return documentPreview(object, "This browser has no PDF viewer.", passage, signal);
   }
   const start = Number.isSafeInteger(page) && page > 0 ? `page=${page}&` : "";
   return () => html`<iframe title="PDF preview" src="${url}#${start}navpanes=0"></iframe>`;

@@ -9,6 +9,7 @@ import { Resource } from "../../lib/resource.js";
 import { every, withInput } from "../../lib/view.js";
 import { emptyState, loaded, waiting } from "../../ui/elements.js";
 import { BACKLOG_POLL_MS } from "../search/backlog.js";
+import { findPassage, markPassage } from "./passage.js";
 
 /** @import { StoredObject } from "../../api/types.js" */
 /** @import { View } from "../../lib/view.js" */
@@ -50,12 +51,13 @@ export function unavailable(reason) {
 /**
  * Source code and logs often have no text media type, so the content decides.
  * @param {StoredObject} object
+ * @param {string} passage The excerpt of a search hit, or "".
  * @param {AbortSignal} pageSignal
  * @returns {View}
  */
-export function textPreview(object, pageSignal) {
+export function textPreview(object, passage, pageSignal) {
   const preview = new Resource(pageSignal, async (signal) =>
-    viewOf(await decode(object, "auto", signal), object, pageSignal),
+    viewOf(await decode(object, "auto", signal), object, passage, pageSignal),
   );
   return () => loaded(preview, "the preview", (view) => view());
 }
@@ -76,31 +78,38 @@ async function decode(object, text, signal) {
 /**
  * @param {{ text: string, encoding?: string }} decoded
  * @param {StoredObject} object
+ * @param {string} passage
  * @param {AbortSignal} signal
  * @returns {View}
  */
-function viewOf({ text, encoding }, object, signal) {
+function viewOf({ text, encoding }, object, passage, signal) {
   if (!encoding) {
     const reason = DOCUMENT.test(object.key)
       ? "Documents have a preview only in folders where search looks inside them."
       : "This is a binary file.";
-    return documentPreview(object, reason, signal);
+    return documentPreview(object, reason, passage, signal);
   }
-  if (!encoding.startsWith("utf-")) return legacyPreview(text, encoding, object, signal);
-  if (!ENCODED_DOCUMENT.test(object.key)) return () => plainText(text, object);
+  const isUnicode = encoding.startsWith("utf-");
+  const plain = isUnicode
+    ? () => plainText(text, object, passage)
+    : legacyPreview(text, encoding, object, passage, signal);
+  // A passage may lie beyond the start of the file, or be interrupted by markup.
+  const lacksPassage = passage && !findPassage(text, passage);
+  if (!lacksPassage && !(isUnicode && ENCODED_DOCUMENT.test(object.key))) return plain;
   const indexed = indexedText(object, signal);
   return () =>
     loaded(indexed, "the preview", (found) =>
-      found.text ? documentText(found.text, found.truncated) : plainText(text, object),
+      found.text ? documentText(found.text, found.truncated, passage) : plain(),
     );
 }
 
 /**
  * @param {string} text
  * @param {StoredObject} object
+ * @param {string} passage
  */
-function plainText(text, { size }) {
-  return html`<pre tabindex="0">${text}</pre>
+function plainText(text, { size }, passage) {
+  return html`<pre tabindex="0">${markPassage(text, passage)}</pre>
     ${size > TEXT_MAX ? html`<small class="padded">Showing the first ${bytes(TEXT_MAX)} of ${bytes(size)}.</small>` : nothing}`;
 }
 
@@ -109,9 +118,10 @@ function plainText(text, { size }) {
  * @param {string} text
  * @param {string} detected
  * @param {StoredObject} object
+ * @param {string} passage
  * @param {AbortSignal} signal
  */
-function legacyPreview(text, detected, object, signal) {
+function legacyPreview(text, detected, object, passage, signal) {
   let current = detected;
   const decoded = new Resource(signal, async (signal) =>
     current === detected ? text : (await decode(object, current, signal)).text,
@@ -127,7 +137,7 @@ function legacyPreview(text, detected, object, signal) {
           ${label} (${encoding})
         </option>`,
     );
-    return html`${loaded(decoded, "the preview", (text) => plainText(text, object))}
+    return html`${loaded(decoded, "the preview", (text) => plainText(text, object, passage))}
       <label class="padded encoding">
         <small>Encoding</small>
         <select @change=${choose}>
@@ -140,14 +150,15 @@ function legacyPreview(text, detected, object, signal) {
 /**
  * @param {StoredObject} object
  * @param {string} reason Why there is no preview if search does not read this file.
+ * @param {string} passage
  * @param {AbortSignal} signal
  * @returns {View}
  */
-export function documentPreview(object, reason, signal) {
+export function documentPreview(object, reason, passage, signal) {
   const indexed = indexedText(object, signal);
   return () =>
     loaded(indexed, "the preview", ({ state, text, truncated, message, reason: skipped }) => {
-      if (text !== undefined) return documentText(text, truncated);
+      if (text !== undefined) return documentText(text, truncated, passage);
       if (state === "pending") {
         return html`<div class="empty">${waiting("Reading the file…")}</div>`;
       }
@@ -160,12 +171,16 @@ export function documentPreview(object, reason, signal) {
 /**
  * @param {string} text
  * @param {boolean} isTruncated
+ * @param {string} passage
  */
-function documentText(text, isTruncated) {
-  const part = isTruncated || text.length > TEXT_MAX ? "the start of the text" : "the text";
+function documentText(text, isTruncated, passage) {
+  const found = findPassage(text, passage);
+  const start = found && found.end > TEXT_MAX ? Math.max(0, found.start - TEXT_MAX / 2) : 0;
+  const opening = isTruncated || text.length > TEXT_MAX ? "the start of the text" : "the text";
+  const part = start ? "the text around the match" : opening;
   // A form feed ends each page of a PDF.
-  const shown = text.slice(0, TEXT_MAX).replaceAll("\f", "\n");
-  return html`<pre class="document" tabindex="0">${shown}</pre>
+  const shown = text.slice(start, start + TEXT_MAX).replaceAll("\f", "\n");
+  return html`<pre class="document" tabindex="0">${markPassage(shown, passage)}</pre>
     <small class="padded">Showing only ${part}. Download the file for its layout.</small>`;
 }
 

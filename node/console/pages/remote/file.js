@@ -19,7 +19,7 @@ export function remoteFilePage(params, signal) {
   const origin = params.get("origin") ?? "";
   const bucket = params.get("bucket") ?? "";
   const key = params.get("key") ?? "";
-  const preview = createPreview(signal, Number(params.get("page")));
+  const preview = createPreview(signal, params);
   const file = new Resource(signal, async (signal) => {
     const { objects, catalog } = await listObjects(
       bucket,

@@ -137,7 +137,7 @@ export function hitView(hit) {
   ];
   const href = hit.folder
     ? pathLink(`${hit.bucket}/${hit.key}`, file.origin)
-    : objectLink(file, hit.snippet?.page);
+    : objectLink(file, hit.snippet);
   const details = hit.folder
     ? "Folder"
     : `${bytes(hit.size)} · ${typeName(hit)} · ${date(hit.file_time ?? hit.modified)}`;
