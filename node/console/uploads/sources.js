@@ -42,8 +42,9 @@ export function refuseStrayDrops() {
 /**
  * @param {DataTransfer} transfer
  * @param {OnFile} onFile
+ * @param {(prefix: string) => Promise<void>} onEmptyFolder
  */
-export async function readDrop(transfer, onFile) {
+export async function readDrop(transfer, onFile, onEmptyFolder) {
   /** @type {string[]} */
   const skipped = [];
 
@@ -57,7 +58,7 @@ export async function readDrop(transfer, onFile) {
         return;
       }
       const children = await readDirectory(/** @type {FileSystemDirectoryEntry} */ (entry));
-      if (!children.length) skipped.push(`${path} (empty folder)`);
+      if (!children.length) await onEmptyFolder(`${path}/`);
       for (const child of children) await visit(child);
     } catch (error) {
       skipped.push(`${path} (${errorText(error)})`);

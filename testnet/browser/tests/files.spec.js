@@ -1,5 +1,6 @@
 // Browsing, uploading and changing files.
 
+import { mkdir } from "node:fs/promises";
 import { expect, test } from "../support/fixtures.js";
 import { svg, wav, webm, writeTree } from "../support/samples.js";
 
@@ -81,6 +82,23 @@ test("uploads can be cancelled and retried, and never replace an unseen write", 
   await expect(ui.uploads).toContainText("Already exists: 12 B");
   await ui.click("Skip");
   expect(await cluster.text("races", "raced.txt")).toBe("theirs again");
+});
+
+test("a dropped tree keeps its empty folders", async ({ ui, page, cluster }, info) => {
+  await cluster.put("trees", "tree/taken", "a file");
+  const tree = await writeTree(info.outputPath("tree"), { "full/a.txt": "a" });
+  const bare = info.outputPath("bare");
+  for (const path of [bare, `${tree}/deep/empty`, `${tree}/taken`]) {
+    await mkdir(path, { recursive: true });
+  }
+  await ui.signIn("folder", { bucket: "trees" });
+  await ui.drop(bare);
+  await expect(ui.link("bare")).toBeVisible();
+  await ui.drop(bare, tree);
+  await expect(page.getByText("Skipped 1 item")).toContainText("tree/taken is a file");
+  await expect
+    .poll(() => cluster.keys("trees"))
+    .toEqual(["bare/", "tree/deep/empty/", "tree/full/a.txt", "tree/taken"]);
 });
 
 test("the pages of a folder share one request", async ({ ui, page, cluster }) => {

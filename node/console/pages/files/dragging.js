@@ -1,5 +1,7 @@
 // Dragging rows, or files from the desktop, onto a folder's row or a folder of the path.
 
+import { NameCheck } from "../../api/names.js";
+import { createFolder, findObject } from "../../api/objects.js";
 import { displayPath } from "../../api/places.js";
 import { canWrite } from "../../api/session.js";
 import { count } from "../../lib/format.js";
@@ -69,7 +71,12 @@ export function acceptDrops(list, openPrefix, settings, signal) {
     }
     const files = draggedFiles(event);
     if (!files) return;
-    const run = () => readDrop(files, (name, file) => enqueue(place, prefix + name, file));
+    const run = () =>
+      readDrop(
+        files,
+        (name, file) => enqueue(place, prefix + name, file),
+        (name) => keepFolder(place.name, prefix + name),
+      );
     return { text: `Upload to ${path}`, row, run };
   }
 
@@ -124,4 +131,15 @@ export function acceptDrops(list, openPrefix, settings, signal) {
           <strong>${icon(dragged.length ? "move" : "upload")}${userText(hint.text)}</strong>
         </div>`
       : nothing;
+}
+
+/**
+ * Stores the marker of an empty folder. Like an upload, this continues after the user leaves the page.
+ * @param {string} bucket
+ * @param {string} key
+ */
+async function keepFolder(bucket, key) {
+  const { signal } = new AbortController();
+  await new NameCheck().folder(bucket, key, signal);
+  if (!(await findObject({ bucket, key }))) await createFolder({ bucket, key });
 }
