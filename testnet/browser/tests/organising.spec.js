@@ -105,6 +105,11 @@ test("an empty folder is stored, moved and deleted", async ({ ui, page, cluster 
   await ui.act("Rename", "later/");
   await ui.complete("Rename", { "New name": "soon" });
   expect(await cluster.keys("hollow")).toEqual(["soon/"]);
+  await ui.open("places");
+  await expect(page.getByRole("link", { name: /^hollow/ })).toContainText("1 item");
+  await ui.open("buckets");
+  await expect(page.getByRole("columnheader", { name: "Items" })).toBeVisible();
+  await ui.open("folder", { bucket: "hollow" });
   await ui.select("soon/");
   await page.keyboard.press("Delete");
   await ui.complete("Delete");

@@ -75,7 +75,7 @@ export function bucketsPage(_params, signal) {
         usage(bucket.counted_bytes ?? bucket.bytes, bucket.quota_bytes, bytes, exactBytes),
     },
     {
-      title: "Files",
+      title: "Items",
       kind: "number",
       cell: (bucket) => usage(bucket.objects, bucket.quota_objects, number),
     },

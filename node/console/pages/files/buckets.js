@@ -59,7 +59,7 @@ function tile(bucket) {
     ${icon("folder")}
     <div class="grow">
       <strong>${placeName(bucket.name)}</strong>
-      ${mayBeHidden ? nothing : html`<small>${count(bucket.objects, "file")} · ${bytes(bucket.bytes)}</small>`}
+      ${mayBeHidden ? nothing : html`<small>${count(bucket.objects, "item")} · ${bytes(bucket.bytes)}</small>`}
       <small>Owned by ${bucket.owner}</small>
       <div class="tags">
         ${bucketBadges(bucket)} ${canWrite(bucket) ? nothing : badge("Read-only")}
