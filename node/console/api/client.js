@@ -2,12 +2,14 @@
 
 import { plainError } from "../lib/plain-errors.js";
 import { withQuery } from "../lib/routes.js";
+import { sleep } from "../lib/view.js";
 
 export const PAGE_ROWS = 100;
 export const SESSION_ENDED = "Your session has ended. Sign in again to continue.";
 
 const CSRF_HEADER = { "X-Shoal-CSRF": "1" };
 const COPIES_HEADER = "X-Shoal-Copies";
+const REQUEST_HEADER = "X-Shoal-Request";
 const UNREACHABLE =
   "The peer did not respond. Check your connection, or open the console on another peer.";
 /** A frozen peer or a dead link leaves a request open, and its page loading, indefinitely. */
@@ -16,6 +18,10 @@ const READ_TIMEOUT_MS = 30_000;
 const STALL_TIMEOUT_MS = 50_000;
 /** After the last byte has left the browser, it may still have a slow link to cross. */
 const RESPONSE_TIMEOUT_MS = 300_000;
+/** The pauses before a change whose response was lost is sent again. */
+const REPEAT_DELAYS_MS = [500, 1500, 4000];
+/** A POST to another route may create a secret, and a repetition would create a second one. */
+const REPEATABLE_POST = /^\/api\/v1\/(objects|trash|operations)\b/;
 
 /**
  * Dispatches `unauthorized` when the peer rejects the session, `denied` when it refuses a change,
@@ -170,8 +176,15 @@ export async function send(
   return response;
 }
 
+/** Returns a header by which the cluster recognises a repeated change, and applies it only once. */
+export function newRequestId() {
+  const words = [...crypto.getRandomValues(new Uint32Array(4))];
+  return { [REQUEST_HEADER]: words.map((word) => word.toString(16).padStart(8, "0")).join("") };
+}
+
 /**
- * Returns the JSON document of a successful response, or throws.
+ * Returns the JSON document of a successful response, or throws. If the response to a change is
+ * lost, it repeats the change with the same request id, which returns the first result.
  * @template [T=unknown]
  * @param {string} method
  * @param {string} url
@@ -179,6 +192,31 @@ export async function send(
  * @returns {Promise<T>}
  */
 export async function request(method, url, options) {
+  if (method === "GET" || (method === "POST" && !REPEATABLE_POST.test(url))) {
+    return requestOnce(method, url, options);
+  }
+  options = { ...options, headers: { ...newRequestId(), ...options?.headers } };
+  for (const delayMs of REPEAT_DELAYS_MS) {
+    try {
+      return await requestOnce(method, url, options);
+    } catch (error) {
+      // A proxy reports a lost response with one of these statuses.
+      const isGatewayError = error instanceof ApiError && [502, 504].includes(error.status);
+      if (!(error instanceof NetworkError || isGatewayError)) throw error;
+    }
+    await sleep(delayMs);
+  }
+  return requestOnce(method, url, options);
+}
+
+/**
+ * @template T
+ * @param {string} method
+ * @param {string} url
+ * @param {Options} [options]
+ * @returns {Promise<T>}
+ */
+async function requestOnce(method, url, options) {
   const response = await send(method, url, options);
   const text = await response.text().catch((cause) => {
     options?.signal?.throwIfAborted();

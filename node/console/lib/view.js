@@ -69,3 +69,11 @@ export function every(intervalMs, signal, action) {
   const timer = setInterval(() => document.hidden || action(), intervalMs);
   signal.addEventListener("abort", () => clearInterval(timer));
 }
+
+/**
+ * @param {number} delayMs
+ * @returns {Promise<void>}
+ */
+export function sleep(delayMs) {
+  return new Promise((resolve) => setTimeout(resolve, delayMs));
+}

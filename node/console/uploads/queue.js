@@ -1,6 +1,6 @@
 // The upload queue. It outlives pages, so uploads continue while the user browses.
 
-import { ApiError, isTransient, sendFile } from "../api/client.js";
+import { ApiError, isTransient, newRequestId, sendFile } from "../api/client.js";
 import { NameCheck, numberedPath } from "../api/names.js";
 import { findObject, objectUrl, precondition } from "../api/objects.js";
 import { errorText } from "../lib/format.js";
@@ -192,11 +192,6 @@ async function pause(delayMs, signal) {
   ended.abort();
 }
 
-function requestId() {
-  const words = [...crypto.getRandomValues(new Uint32Array(4))];
-  return words.map((word) => word.toString(16).padStart(8, "0")).join("");
-}
-
 /**
  * Looks up what is stored under the upload's name. To keep both files, it takes the first numbered
  * name that is free or already holds this content.
@@ -232,7 +227,7 @@ async function send(upload, signal) {
     if (!existing) await names.file(upload, signal);
     upload.headers = {
       ...precondition(existing),
-      "X-Shoal-Request": requestId(),
+      ...newRequestId(),
       "X-OC-Mtime": String(upload.file.lastModified / 1000),
     };
   }

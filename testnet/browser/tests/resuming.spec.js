@@ -1,4 +1,4 @@
-// Uploads over a connection that is cut, through a proxy on loopback.
+// Uploads and other changes over a connection that is cut, through a proxy on loopback.
 
 import { once } from "node:events";
 import { createServer, request } from "node:http";
@@ -125,4 +125,31 @@ test("cancelling an interrupted upload ends it on the cluster", async ({ ui, clu
   await expect(ui.uploads).toContainText("Cancelled");
   await expect.poll(() => link.count(/^DELETE .*uploads/)).toBe(1);
   expect(await cluster.keys("abandoned")).toEqual([]);
+});
+
+test("a move or deletion whose response is lost ends as done", async ({
+  ui,
+  page,
+  cluster,
+  link,
+}) => {
+  const bucket = "unanswered";
+  await cluster.putCopies(bucket, ["a.txt", "to/other"], "x");
+  const change = /^(POST|DELETE) .*\/(objects|operations)/;
+  link.cutOf = async (line) => (change.test(line) && link.count(change) % 2 ? "response" : "");
+  await ui.through(link).signIn("folder", { bucket });
+  await ui.act("Move", "a.txt");
+  await ui.pickFolder("to");
+  await ui.complete("Move here");
+  await expect(page.getByText("Moved 1 file")).toBeVisible();
+
+  await ui.act("Rename", "to/");
+  await ui.complete("Rename", { "New name": "there" });
+  await expect(page.getByText("Moved 2 files")).toBeVisible();
+
+  await ui.link("there").click();
+  await ui.act("Delete", "other");
+  await ui.complete("Delete");
+  expect(await cluster.keys(bucket)).toEqual(["there/a.txt"]);
+  expect(link.count(change)).toBeGreaterThanOrEqual(6);
 });

@@ -1,6 +1,7 @@
 // Reloads a folder when the change feed reports that its listing is out of date.
 
 import { ApiError, PAGE_ROWS, apiUrl, isTransient, request } from "../../api/client.js";
+import { sleep } from "../../lib/view.js";
 import { pathOf } from "./listing.js";
 
 /** @import { Folder, FolderListing } from "./listing.js" */
@@ -38,14 +39,6 @@ export async function currentCursor(query, signal) {
     if (signal.aborted || isTransient(error)) throw error;
     return "";
   }
-}
-
-/**
- * @param {number} delayMs
- * @returns {Promise<void>}
- */
-function sleep(delayMs) {
-  return new Promise((resolve) => setTimeout(resolve, delayMs));
 }
 
 /** Rows must not move under an open menu, and a dialog reloads the folder when it is done. */
