@@ -114,12 +114,13 @@ export function isFolderMarker({ key, size }) {
 }
 
 /**
- * Returns the file's own date if its upload recorded one, or else the time of the upload.
- * @param {StoredObject} object
+ * Returns the file's own date if its upload recorded one, or else the time of the upload. A move
+ * changes `modified`, and keeps that time in `saved`.
+ * @param {StoredObject & { saved?: string | null }} object
  */
-export function fileDate({ metadata, modified }) {
+export function fileDate({ metadata, saved, modified }) {
   const recorded = new Date(Number(metadata?.mtime || NaN) * 1000);
-  return Number.isNaN(recorded.getTime()) ? modified : recorded.toISOString();
+  return Number.isNaN(recorded.getTime()) ? (saved ?? modified) : recorded.toISOString();
 }
 
 /** @param {string} name */
