@@ -69,24 +69,27 @@ export async function readTrash(bucket, prefix, signal, limit = Infinity) {
 }
 
 /**
- * Returns every step that takes a folder back to a time.
+ * Returns every step that takes a folder back to a time, and the keys of the files that stay
+ * because they were moved into the folder since.
  * @param {string} bucket
  * @param {{ prefix: string, at: string }} query
  * @param {AbortSignal} signal
  */
 export async function readPlan(bucket, query, signal) {
   const steps = [];
+  const movedIn = [];
   /** @type {string | null} */
   let after = null;
   do {
-    /** @type {{ steps: Step[], next: string | null }} */
+    /** @type {{ steps: Step[], moved_in?: string[], next: string | null }} */
     const page = await request("GET", apiUrl(["restore-plan", bucket], { ...query, after }), {
       signal,
     });
     steps.push(...page.steps.map((step) => ({ ...step, at: query.at })));
+    movedIn.push(...(page.moved_in ?? []));
     after = page.next;
   } while (after);
-  return steps;
+  return { steps, movedIn };
 }
 
 /**

@@ -231,6 +231,27 @@ test("a folder returns to an earlier time after a preview", async ({ ui, cluster
   }
 });
 
+test("a restore to a time names the files that were moved in, and keeps them", async ({
+  ui,
+  cluster,
+  page,
+}) => {
+  const bucket = "trash-moved-in";
+  await putAll(cluster, bucket, ["old.txt", "work/plan.txt"]);
+  const time = await nextSecond(page);
+  const from = { bucket, key: "old.txt" };
+  await cluster.api("POST", `objects/${bucket}/work/old.txt`, { op: "move", from });
+  await putAll(cluster, bucket, ["work/new.txt"]);
+
+  await ui.signIn("folder", { bucket, prefix: "work/" });
+  await ui.act("Restore to a time");
+  await ui.submit("Preview", { Time: time });
+  await expect(ui.dialog.getByRole("list", { name: "moved here" })).toHaveText("work/old.txt");
+  await expect(ui.dialog).toContainText("1 file to move to the trash");
+  await ui.complete("Restore");
+  expect(await cluster.keys(bucket)).toEqual(["work/old.txt", "work/plan.txt"]);
+});
+
 test("undoing a row of the activity keeps a colleague's later edit", async ({ ui, cluster }) => {
   const bucket = "trash-activity";
   const keys = ["work/a.txt", "work/b.txt", "work/<i>.txt"];

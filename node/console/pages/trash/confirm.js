@@ -5,7 +5,7 @@ import { checkPlan, readTrash, revert } from "../../api/trash.js";
 import { count } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { formDialog } from "../../ui/dialog.js";
-import { notice, userText } from "../../ui/elements.js";
+import { notice, titledList, userText } from "../../ui/elements.js";
 import { toastNotices } from "../../ui/toast.js";
 import { withoutNewReaders } from "./dialogs.js";
 import { Progress, shortList } from "./progress.js";
@@ -34,10 +34,10 @@ export async function checkSteps(bucket, prefix, steps, signal) {
 
 /**
  * @param {{ bucket: string, prefix: string, at: string | null, steps: CheckedStep[],
- *   question: unknown }} restore Shares and links return to `at` too.
+ *   movedIn?: string[], question: unknown }} restore Shares and links return to `at` too.
  * @returns {Promise<number>} How many files it changed.
  */
-export async function confirmRestore({ bucket, prefix, at, steps, question }) {
+export async function confirmRestore({ bucket, prefix, at, steps, movedIn = [], question }) {
   /** @param {Step["action"]} action */
   const only = (action) => steps.filter((step) => step.action === action);
   const lost = only("lost");
@@ -88,6 +88,7 @@ export async function confirmRestore({ bucket, prefix, at, steps, question }) {
         newer,
         isComplete ? "to move to the trash" : "to keep, because not everything can be restored",
       ),
+      titledList("These were moved here from another folder, and stay", movedIn),
       group(explained("keep"), "to leave unchanged"),
       warning(explained("doubt"), "to leave unchanged, and to check for damage"),
       warning(refused, "that cannot be restored"),

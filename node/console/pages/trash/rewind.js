@@ -32,6 +32,8 @@ export async function rewindDialog({ name }, prefix) {
   let at = "";
   /** @type {CheckedStep[]} */
   let steps = [];
+  /** @type {string[]} */
+  let movedIn = [];
   const isPlanned = await formDialog({
     title: "Restore to a time",
     action: "Preview",
@@ -54,14 +56,16 @@ export async function rewindDialog({ name }, prefix) {
         </div>`,
     async submit(value, signal) {
       at = new Date(value("at")).toISOString();
-      steps = await readPlan(name, { prefix, at }, signal);
-      if (!steps.length) throw new Error("The folder is the same as it was then.");
+      ({ steps, movedIn } = await readPlan(name, { prefix, at }, signal));
+      if (!steps.length && !movedIn.length) {
+        throw new Error("The folder is the same as it was then.");
+      }
       steps = await checkSteps(name, prefix, steps, signal);
     },
   });
   if (!isPlanned) return;
   const question = html`Return ${folder} to ${date(at)}?`;
-  const done = await confirmRestore({ bucket: name, prefix, at, steps, question });
+  const done = await confirmRestore({ bucket: name, prefix, at, steps, movedIn, question });
   const lost = steps.filter(({ action }) => action === "lost").length;
   const missing = lost ? `; ${count(lost, "file")} no longer retained` : "";
   if (done) toast(`Returned ${count(done, "file")} to ${date(at)}${missing}`);
