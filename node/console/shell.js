@@ -4,6 +4,7 @@ import { isAdmin, isTechnical, signOut } from "./api/session.js";
 import { count } from "./lib/format.js";
 import { html, nothing } from "./lib/lit.js";
 import { isDark, toggleTheme } from "./lib/theme.js";
+import { backgroundProgress } from "./pages/files/batch.js";
 import { toolGroups } from "./pages/tools.js";
 import { clusterWarning } from "./ui/cluster-warning.js";
 import { connectionNotice } from "./ui/connection.js";
@@ -94,7 +95,7 @@ export function shell({ user, cluster }, section, content) {
     </header>
     <div class="content">
       <main class="stack" tabindex="-1">
-        ${connectionNotice() ?? clusterWarning(section)}${content}
+        ${connectionNotice() ?? clusterWarning(section)}${backgroundProgress()}${content}
       </main>
       ${uploadPanel()}
     </div>

@@ -119,7 +119,12 @@ function failure(method, status, problem, isSignIn = false) {
     );
   }
   const detail = problem?.detail ?? `The request failed with HTTP status ${status}.`;
-  return new ApiError(status, hasPlainErrors ? plainError(status, detail) : detail);
+  return new ApiError(status, problemText({ status, detail }));
+}
+
+/** @param {{ status: number, detail: string }} problem */
+export function problemText({ status, detail }) {
+  return hasPlainErrors ? plainError(status, detail) : detail;
 }
 
 /**

@@ -37,18 +37,6 @@ export function revokeShare(id) {
 }
 
 /**
- * Makes the shares, links and drop boxes of a folder follow it, after all its files have been moved.
- * @param {{ bucket: string, prefix: string }} from
- * @param {{ bucket: string, prefix: string }} to
- * @returns {Promise<{ notices: string[] }>}
- */
-export function followFolder({ bucket, prefix }, to) {
-  const body = { bucket, from: prefix, to: to.bucket === bucket ? to.prefix : null };
-  const headers = { Prefer: "return=representation" };
-  return request("POST", apiUrl(["shares", "follow"]), { body, headers });
-}
-
-/**
  * Takes shares and links back to their names of a time, after a restore to that time.
  * @param {{ bucket: string, prefix: string, at: string }} body
  * @returns {Promise<{ notices: string[] }>}

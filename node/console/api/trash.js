@@ -13,6 +13,8 @@ import { PAGE_ROWS, apiUrl, request } from "./client.js";
  * @property {string} deleted_by
  * @property {number | null} left_ms Null if there is no limit.
  * @property {boolean} [gains_readers] Whether its name was shared or published after the deletion.
+ * @property {string} [deletion] The id of the folder operation that deleted it.
+ * @property {string} [deleted_folder] The prefix of the folder that this operation deleted.
  */
 /** @typedef {Pick<TrashEntry, "key" | "version" | "gains_readers">} DeletedVersion */
 /** @typedef {{ objects: TrashEntry[], prefixes: string[], next: string | null }} TrashPage */
@@ -38,7 +40,7 @@ export const DAY_MS = 86_400_000;
  * Returns the next page that has entries. A versioned bucket can have empty ones before it.
  * @param {string} bucket
  * @param {{ prefix: string, delimiter?: string, after?: string | null, limit?: number }} query
- * @param {AbortSignal} signal
+ * @param {AbortSignal} [signal]
  * @returns {Promise<TrashPage>}
  */
 export async function listTrash(bucket, query, signal) {
@@ -53,7 +55,7 @@ export async function listTrash(bucket, query, signal) {
  * Returns every deleted file below a prefix.
  * @param {string} bucket
  * @param {string} prefix
- * @param {AbortSignal} signal
+ * @param {AbortSignal} [signal]
  * @param {number} limit The listing stops once it has more files than this.
  */
 export async function readTrash(bucket, prefix, signal, limit = Infinity) {

@@ -60,6 +60,7 @@ export function closeDialogs() {
  * @property {() => unknown} body
  * @property {string | (() => string)} action Label of the submit button.
  * @property {boolean} [danger]
+ * @property {() => boolean} [continuesWhenClosed] Whether closing the dialog now would not cancel the action.
  * @property {() => boolean} [isLoading] While the body can still grow, the submit button stays hidden,
  *   so that it does not move under the pointer.
  * @property {(value: (name: string) => string, signal: AbortSignal) => unknown} [submit]
@@ -71,7 +72,15 @@ export function closeDialogs() {
  * @param {FormDialog} options
  * @returns {Promise<boolean>} Whether the action completed. Resolves once nothing is in flight.
  */
-export async function formDialog({ title, body, action, danger, isLoading, submit }) {
+export async function formDialog({
+  title,
+  body,
+  action,
+  danger,
+  continuesWhenClosed,
+  isLoading,
+  submit,
+}) {
   const closed = new AbortController();
   let pending = Promise.resolve();
   let busy = false;
@@ -116,7 +125,7 @@ export async function formDialog({ title, body, action, danger, isLoading, submi
     return html`<form class="stack" @submit=${onSubmit} @input=${onInput}>
       ${body()} ${failure && notice("bad", failure)}
       <footer class="actions">
-        ${button("Cancel", close)}
+        ${button(continuesWhenClosed?.() ? "Hide" : "Cancel", close)}
         <button
           ?hidden=${isLoading?.()}
           class=${danger ? "danger" : "primary"}

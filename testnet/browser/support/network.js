@@ -26,6 +26,11 @@ class Cluster {
     this.restart = (name) => testnet("restart", name);
   }
 
+  /** Sends a signal to the daemons that `testnet up` started for this cluster. */
+  signalAll(signal) {
+    for (const { pid } of this.nodes) process.kill(pid, signal);
+  }
+
   async send(method, path, body, type) {
     const headers = {
       Authorization: `Bearer ${this.token}`,

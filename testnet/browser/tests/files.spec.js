@@ -154,7 +154,9 @@ test("rename and delete ask first and touch only what was chosen", async ({
   await ui.submit("Rename", { "New name": "dir/inner" });
   await expect(ui.dialog).toContainText("cannot contain a slash");
   await ui.submit("Rename", { "New name": "dir2" });
-  await expect(ui.dialog).toContainText("dir2/1 already exists");
+  await expect(ui.dialog).toContainText("1 name already taken");
+  await ui.submit("Cancel");
+  await expect(ui.dialog).toContainText("Nothing was changed");
   await ui.complete("Rename", { "New name": "new" });
 
   await ui.button("Actions for new").press("Enter");

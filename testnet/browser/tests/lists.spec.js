@@ -327,7 +327,7 @@ testWithOwnCluster(1)(
       await expect(viewer).not.toContainText("d.jpg");
       await ui.screenshot("viewer-deleted");
       await ui.click("Undo", viewer);
-      await expect(viewer).toContainText("Restored 1 item");
+      await expect(viewer).toContainText("Restored 1 file");
       await ui.click("Close", viewer);
       await ui.link("d.jpg").click();
       await ui.act("Version history");

@@ -208,17 +208,13 @@ test("a recipient starts at the share and is offered only what it allows", async
     await visitor.signIn("folder", { bucket, prefix: "Personal/" }, olga.token);
     await visitor.act("Move", "Trip/");
     await visitor.pickFolder("My files");
-    const events = [];
+    const changes = [];
     visitor.page.on(
       "request",
-      (request) => request.method() === "POST" && events.push(request.postDataJSON().from?.key),
-    );
-    visitor.page.on(
-      "response",
-      (response) => response.request().method() === "POST" && events.push("response"),
+      (request) => request.method() !== "GET" && changes.push(new URL(request.url()).pathname),
     );
     await visitor.complete("Move here");
-    expect(events.slice(0, 2), "the marker moves first").toEqual(["Personal/Trip/", "response"]);
+    expect(changes.filter((path) => !path.endsWith("%2F"))).toEqual(["/api/v1/operations"]);
     await ui.open("folder", { bucket, prefix: "Trip/Day 1/" });
     await expect(ui.link("route.txt")).toBeVisible();
   });

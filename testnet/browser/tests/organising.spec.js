@@ -1,6 +1,7 @@
 // Moving and copying a selection.
 
-import { expect, test } from "../support/fixtures.js";
+import { expect, test, testWithOwnCluster } from "../support/fixtures.js";
+import { createMember } from "../support/members.js";
 
 async function fill(cluster, bucket, keys) {
   for (const key of keys) await cluster.put(bucket, key, `${bucket}/${key}`);
@@ -68,20 +69,20 @@ test("a partial failure is accounted for, and the rest can be retried", async ({
   expectedErrors,
 }) => {
   await fill(cluster, "halfway", ["from/1", "from/2", "from/3", "to/other"]);
-  await ui.signIn("folder", { bucket: "halfway" });
+  await ui.signIn("folder", { bucket: "halfway", prefix: "from/" });
   // Another client takes one name after the console has checked it.
   await page.route(
-    /objects\/halfway\/to%2Ffrom%2F2$/,
+    /objects\/halfway\/to%2F2$/,
     async (route) => {
-      await cluster.put("halfway", "to/from/2", "theirs");
+      await cluster.put("halfway", "to/2", "theirs");
       await route.continue();
     },
     { times: 1 },
   );
   expectedErrors.push(/status of 412/);
-  await ui.select("from/");
-  await ui.click("Move 1 selected");
-  await ui.pickFolder("to");
+  await ui.select("1", "2", "3");
+  await ui.click("Move 3 selected");
+  await ui.pickFolder("halfway", "to");
   await ui.submit("Move here");
   await expect(ui.dialog.getByRole("alert")).toContainText("Moved 2 files, 1 failed");
   await expect(ui.dialog.getByRole("list", { name: "Failures" })).toContainText("from/2");
@@ -90,9 +91,168 @@ test("a partial failure is accounted for, and the rest can be retried", async ({
   await ui.submit("Move here");
   await ui.complete("Continue");
   await expect(page.getByText("Moved 3 files")).toBeVisible();
-  expect(await cluster.text("halfway", "to/from/2")).toBe("theirs");
-  expect(await cluster.text("halfway", "to/from/2 (2)")).toBe("halfway/from/2");
+  expect(await cluster.text("halfway", "to/2")).toBe("theirs");
+  expect(await cluster.text("halfway", "to/2 (2)")).toBe("halfway/from/2");
 });
+
+test("a folder is merged into another only on request", async ({ ui, page, cluster }) => {
+  const bucket = "merging";
+  await fill(cluster, bucket, ["Trip/a", "Trip2023/a", "Trip2023/b", "Years/Trip/a"]);
+  await ui.signIn("folder", { bucket });
+  const keys = await cluster.keys(bucket);
+  async function choose(choice) {
+    await expect(ui.dialog).toContainText("1 name already taken");
+    await ui.dialog.getByLabel("What to do").selectOption(choice);
+    await ui.complete("Continue");
+  }
+  async function rename(choice) {
+    await ui.act("Rename", "Trip2023/");
+    await ui.submit("Rename", { "New name": "Trip" });
+    await choose(choice);
+  }
+  async function undo(result) {
+    await ui.click("Undo");
+    await expect(page.getByText(result)).toBeVisible();
+    expect(await cluster.keys(bucket)).toEqual(keys);
+  }
+
+  await rename("both");
+  expect(await cluster.keys(bucket)).toEqual([
+    "Trip (2)/a",
+    "Trip (2)/b",
+    "Trip/a",
+    "Years/Trip/a",
+  ]);
+  await undo("Moved back 2 files");
+
+  await rename("skip");
+  await expect(page.getByText("Moved 1 file, 1 skipped (Trip2023/a)")).toBeVisible();
+  expect(await cluster.text(bucket, "Trip/a")).toBe("merging/Trip/a");
+  await undo("Moved back 1 file");
+
+  await ui.act("Copy", "Trip/");
+  await ui.pickFolder("Years");
+  await ui.submit("Copy here");
+  await choose("both");
+  expect(await cluster.keys(bucket)).toContain("Years/Trip (2)/a");
+  await undo("Deleted 1 file");
+
+  await ui.link("Trip").dragTo(ui.link("Years"));
+  await choose("replace");
+  await expect(page.getByText("Moved 1 file")).toBeVisible();
+  await expect(ui.button("Undo")).toBeHidden();
+  expect(await cluster.text(bucket, "Years/Trip/a")).toBe("merging/Trip/a");
+});
+
+test("the result of a folder's deletion names the files that were refused", async ({
+  ui,
+  page,
+  cluster,
+}) => {
+  const bucket = "refusing";
+  await fill(cluster, bucket, ["dir/1", "dir/kept", "dir/2"]);
+  const member = await createMember(cluster, "tidier");
+  await cluster.api("PUT", `grants/${bucket}/tidier`, { access: "write" });
+  const Resource = `arn:aws:s3:::${bucket}/dir/kept`;
+  await cluster.api("PUT", `buckets/${bucket}/policy`, {
+    Version: "2012-10-17",
+    Statement: [{ Effect: "Deny", Principal: "*", Action: "s3:DeleteObject", Resource }],
+  });
+  await ui.signIn("folder", { bucket }, member.token);
+  await ui.act("Delete", "dir/");
+  await ui.submit("Delete");
+  await expect(ui.dialog.getByRole("alert")).toContainText("Deleted 2 files, 1 failed");
+  await expect(ui.dialog.getByRole("list", { name: "Failures" })).toContainText("dir/kept");
+
+  await cluster.api("DELETE", `buckets/${bucket}/policy`);
+  await ui.complete("Delete");
+  await ui.click("Undo");
+  await expect(page.getByText("Restored 3 files")).toBeVisible();
+});
+
+testWithOwnCluster(3)(
+  "a large folder survives a reload, a stop and a stall",
+  async ({ ui, page, cluster, expectedErrors }) => {
+    // The peers may have to elect a leader after a stall.
+    expectedErrors.push(/status of 503/);
+    const [bucket, size] = ["large", 900];
+    const keysIn = (folder) => Array.from({ length: size }, (_, n) => `${folder}/${1000 + n}`);
+    await cluster.putCopies(bucket, keysIn("Trip"), "x");
+    await ui.signIn("folder", { bucket });
+    const progress = page.getByRole("group", { name: "Change in progress" });
+    /** Calls `action` as soon as the next operation has begun, before the console learns of that. */
+    function onceBegun(action) {
+      async function handle(route, request) {
+        const response = await route.fetch({ url: request.url().split("?")[0] });
+        expect((await response.json()).state).toBe("running");
+        await action();
+        await route.fulfill({ response });
+      }
+      return page.route(/operations\?wait_ms/, handle, { times: 1 });
+    }
+    async function whileStalled(start, action) {
+      await onceBegun(() => cluster.signalAll("SIGSTOP"));
+      try {
+        await start();
+        await expect(progress).toContainText(`of ${size} files`);
+        await action();
+      } finally {
+        cluster.signalAll("SIGCONT");
+      }
+    }
+
+    await test.step("a rename finishes after a reload", async () => {
+      // The console gets the listing of that moment, and no progress, however fast the cluster is.
+      let running;
+      await onceBegun(async () => (running = await cluster.api("GET", "operations")));
+      await page.route(/operations$/, (route) => route.fulfill({ json: running }), { times: 1 });
+      let release;
+      const released = new Promise((resolve) => (release = resolve));
+      await page.route(/operations\/\d+/, (route) => released.then(() => route.continue()));
+      await ui.act("Rename", "Trip/");
+      await ui.submit("Rename", { "New name": "Oslo" });
+      await expect(progress).toContainText(`of ${size} files`);
+      await ui.screenshot("progress");
+      await page.reload();
+      await expect(progress).toContainText(`of ${size} files from large/Trip`);
+      await ui.inspect("background-progress");
+      release();
+      await expect(page.getByText(`Moved ${size} files`)).toBeVisible();
+      await expect(ui.link("Trip")).toBeHidden();
+      await expect(ui.link("Oslo")).toBeVisible();
+      expect(await cluster.keys(bucket)).toEqual(keysIn("Oslo"));
+    });
+
+    await test.step("one Restore returns every file of a stalled deletion", async () => {
+      await ui.act("Delete", "Oslo/");
+      await whileStalled(
+        () => ui.submit("Delete"),
+        async () => {
+          await ui.complete("Hide");
+          await expect(progress).toBeVisible();
+          await page.waitForTimeout(3000);
+        },
+      );
+      await expect(page.getByText(`Deleted ${size} files`)).toBeVisible();
+      await ui.act("Deleted files");
+      await expect(page.locator("tbody tr")).toHaveText([/Oslo\s*900 files/]);
+      await ui.click("Restore Oslo");
+      await ui.complete("Restore");
+      expect(await cluster.keys(bucket)).toEqual(keysIn("Oslo"));
+    });
+
+    await test.step("a deletion is stopped", async () => {
+      await ui.click("Browse files");
+      await ui.act("Delete", "Oslo/");
+      await whileStalled(
+        () => ui.submit("Delete"),
+        () => Promise.all([page.waitForRequest(/operations\/\d+$/), ui.click("Stop")]),
+      );
+      await expect(page.getByText(/Stopped\. Deleted \d+ files?/)).toBeVisible();
+      expect(await cluster.keys(bucket)).toContain(keysIn("Oslo").at(-1));
+    });
+  },
+);
 
 test("an empty folder is stored, moved and deleted", async ({ ui, page, cluster }) => {
   await cluster.api("PUT", "buckets/hollow");

@@ -99,7 +99,7 @@ test("ticked files are restored together, from a deleted folder or several bucke
   await page.getByLabel("Select a.pdf").click({ modifiers: ["Shift"] });
   await ui.inspect("trash-ticked");
   await ui.click("Restore 3 selected");
-  await expect(page.getByText("Restored 3 items")).toBeVisible();
+  await expect(page.getByText("Restored 3 files")).toBeVisible();
   expect(await cluster.keys(bucket)).toEqual(scans.slice(0, 3));
   await expect(ui.row(".pdf")).toHaveCount(2);
   await page.getByLabel("Select all").check();
@@ -130,7 +130,7 @@ test("files that were deleted before a link was made return only on request", as
   await expect(ui.dialog.getByRole("listitem")).toHaveText(["Album/weeded"]);
   await ui.inspect("trash-new-readers");
   await ui.complete("Continue");
-  await expect(page.getByText("Restored 1 item")).toBeVisible();
+  await expect(page.getByText("Restored 1 file")).toBeVisible();
   expect(await cluster.keys(bucket)).not.toContain("Album/weeded");
 
   await ui.select("weeded");
@@ -154,7 +154,7 @@ test("each deletion is undone, restored or removed on its own", async ({ ui, pag
   await remove("", "Recipes/");
   await ui.screenshot("undo");
   await ui.click("Undo");
-  await expect(page.getByText("Restored 2 items")).toBeVisible();
+  await expect(page.getByText("Restored 2 files")).toBeVisible();
   expect(await cluster.keys(bucket)).toEqual(kept);
 
   await remove("", "Recipes/");
@@ -172,7 +172,60 @@ test("each deletion is undone, restored or removed on its own", async ({ ui, pag
   await expect(ui.row("Recipes")).toHaveText([/burnt/]);
 });
 
-test("deletions are told apart by person and pause, up to a limit", async ({
+test("a deleted folder is restored in parts, and the trash is emptied at once", async ({
+  ui,
+  page,
+  cluster,
+}) => {
+  const bucket = "trash-parts";
+  await putAll(cluster, bucket, ["A/", "A/1", "A/2", "A/sub/3", "A/sub/earlier", "B/1"]);
+  await deleteAll(cluster, bucket, ["A/sub/earlier", "B/1"]);
+  await cluster.api("POST", "operations?wait_ms=20000", {
+    op: "delete",
+    folder: { bucket, prefix: "A/" },
+  });
+  await ui.signIn("trash", { bucket, prefix: "A/" });
+  await ui.select("sub", "1", "(this folder)");
+  await ui.click("Restore 3 selected");
+  await expect(page.getByText("Restored 2 files")).toBeVisible();
+  expect(await cluster.keys(bucket)).toEqual(["A/", "A/1", "A/sub/3"]);
+
+  await ui.open("trash", { bucket });
+  const changes = [];
+  page.on("request", (request) => request.method() === "POST" && changes.push(request));
+  await ui.click("Empty trash");
+  await ui.complete("Delete permanently");
+  await expect(page.getByText("Permanently deleted 3 files")).toBeVisible();
+  await expect(page.getByText("This folder has no deleted files")).toBeVisible();
+  expect(changes).toHaveLength(1);
+});
+
+test("a folder's restore leaves out the files that would gain readers", async ({
+  ui,
+  page,
+  cluster,
+}) => {
+  const bucket = "trash-weeded-folder";
+  await putAll(cluster, bucket, ["Album/kept", "Album/weeded/1"]);
+  await cluster.api("POST", "operations?wait_ms=20000", {
+    op: "delete",
+    folder: { bucket, prefix: "Album/weeded/" },
+  });
+  await cluster.api("POST", "shares", { bucket, key: "Album/" });
+  await ui.signIn("trash", { bucket });
+  await ui.click("Restore all");
+  await ui.submit("Restore");
+  await ui.complete("Continue");
+  await expect(page.getByText("1 skipped (Album/weeded/1)")).toBeVisible();
+
+  await ui.click("Restore Album/weeded");
+  await ui.submit("Restore");
+  await ui.dialog.getByLabel("Restore them too").check();
+  await ui.complete("Continue");
+  expect(await cluster.keys(bucket)).toContain("Album/weeded/1");
+});
+
+test("deletions are told apart by record, or by person and pause, up to a limit", async ({
   ui,
   page,
   cluster,
@@ -191,6 +244,11 @@ test("deletions are told apart by person and pause, up to a limit", async ({
   );
   await ui.signIn("trash", { bucket });
   await expect(ui.row("a/")).toHaveText([/a\/b\/9/, /a\/b\s*3 files/, /bob/]);
+  // A recorded deletion is one row despite its pauses, and takes no other file.
+  const recorded = (second) => ({ ...file(second, "ann"), deletion: "5", deleted_folder: "a/" });
+  objects = [recorded(1), file(2, "ann"), recorded(3), recorded(9)];
+  await ui.click("Refresh");
+  await expect(page.locator("tbody tr")).toHaveText([/^\s*a\s*3 files/, /a\/b\/2/]);
   objects = Array(20_001).fill(real);
   await ui.click("Refresh");
   await expect(page.getByRole("alert")).toContainText("listed by name");

@@ -2,7 +2,6 @@
 
 import { deleteBucket, listBuckets, updateBucket } from "../../api/objects.js";
 import { isAdmin } from "../../api/session.js";
-import { purgeDeleted, readTrash } from "../../api/trash.js";
 import { bytes, exactBytes, number, parseSize } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { modeOf, versionsKept } from "../../lib/modes.js";
@@ -14,8 +13,9 @@ import { checkbox, field, sizeField } from "../../ui/forms.js";
 import { icon } from "../../ui/icons.js";
 import { pager, table } from "../../ui/table.js";
 import { bucketBadges, isBucketPublic, ruleBadges } from "../files/badges.js";
+import { Batch, VERBS } from "../files/batch.js";
 import { newBucketButton, noBuckets } from "../files/buckets.js";
-import { Progress } from "../trash/progress.js";
+import { purge } from "../trash/dialogs.js";
 import { canChangePublication, publishAction, publishDialog } from "./bucket.js";
 import { classCell, classChange, classField, followConversions } from "./class.js";
 
@@ -167,23 +167,21 @@ function settingsDialog(bucket) {
 function deleteDialog(bucket) {
   const { name } = bucket;
   const hasOnlyTrash = !bucket.objects && bucket.versions > 0;
-  const progress = new Progress();
+  const batch = new Batch(VERBS.purge, [{ bucket: name, prefix: "" }]);
   return formDialog({
     title: "Delete bucket",
     action: "Delete",
     danger: true,
+    continuesWhenClosed: batch.continuesWhenClosed,
     body: () => [
       html`<p>Delete <b>${name}</b>? It must be empty. ${modeOf(bucket).emptiness}</p>`,
       hasOnlyTrash
         ? checkbox("Delete the files in its trash permanently", "purge", false)
         : nothing,
-      progress.view(),
+      batch.view(),
     ],
     async submit(value, signal) {
-      if (value("purge")) {
-        const entries = await readTrash(name, "", signal);
-        await progress.run(entries, signal, (entry) => purgeDeleted(name, entry));
-      }
+      if (value("purge")) await batch.run(signal, purge);
       await deleteBucket(name);
     },
   });

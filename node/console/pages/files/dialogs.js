@@ -10,6 +10,7 @@ import {
   listObjects,
   moveObject,
 } from "../../api/objects.js";
+import { beginOperation } from "../../api/operations.js";
 import { displayPath, relativePath } from "../../api/places.js";
 import { baseName, bytes, count, date, number } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
@@ -21,8 +22,8 @@ import { field } from "../../ui/forms.js";
 import { toast } from "../../ui/toast.js";
 import { asOneDeletion } from "../trash/deletions.js";
 import { undoDeletion } from "../trash/dialogs.js";
-import { Batch } from "./batch.js";
-import { nameOf, parentOf } from "./listing.js";
+import { Batch, VERBS } from "./batch.js";
+import { nameOf, parentOf, selectionOf } from "./listing.js";
 import { vacateFolders } from "./vacate.js";
 
 /** @import { Bucket, ObjectName, StoredObject } from "../../api/types.js" */
@@ -157,7 +158,7 @@ export function renameDialog(object, bucket, onRenamed) {
 }
 
 /** @param {Entry} entry */
-export function describe(entry) {
+function describe(entry) {
   if ("key" in entry) return html`<b>${userText(relativePath(entry.bucket, entry.key))}</b>`;
   return html`All files in
     <b>${userText(relativePath(entry.bucket, entry.prefix))}</b>
@@ -182,27 +183,23 @@ export function sample(items, view) {
  * @param {Bucket} bucket
  */
 export function deleteDialog(entries, bucket) {
-  /** @type {StoredObject[]} */
-  const deleted = [];
   const canUndo = ["native", "enabled"].includes(bucket.versioning);
-  const undo = () => undoDeletion(bucket.name, deleted);
-  const batch = new Batch("Deleted", entries, canUndo ? undo : undefined);
+  const batch = new Batch(VERBS.delete, entries, canUndo ? undoDeletion : undefined);
+  /** @param {Entry} entry */
+  const remove = (entry) =>
+    "key" in entry ? deleteObject(entry) : beginOperation({ op: "delete", ...selectionOf(entry) });
   return formDialog({
     title: `Delete ${count(entries.length, "item")}`,
     action: "Delete",
     danger: true,
+    continuesWhenClosed: batch.continuesWhenClosed,
     body: () =>
       html`${sample(entries, describe)}
         <p>${modeOf(bucket).remove}</p>
         ${batch.view()}`,
     async submit(_value, signal) {
       await vacateFolders(entries, bucket, signal);
-      await asOneDeletion(() =>
-        batch.run(signal, async ({ object }) => {
-          await deleteObject(object);
-          deleted.push(object);
-        }),
-      );
+      await asOneDeletion(() => batch.run(signal, remove));
     },
   });
 }

@@ -48,6 +48,14 @@ export function pathOf(entry) {
 }
 
 /**
+ * The fields by which an operation selects the files of a folder.
+ * @param {Folder} folder
+ */
+export function selectionOf({ bucket, prefix, owner }) {
+  return { folder: { bucket, prefix }, owner: owner || undefined };
+}
+
+/**
  * An entry's link, which also identifies it.
  * @param {Item} entry
  */

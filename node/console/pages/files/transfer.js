@@ -5,38 +5,34 @@ import {
   copyObject,
   findObject,
   getBucket,
-  isFolderMarker,
   isPublishedAt,
   listObjects,
   moveObject,
-  walkObjects,
 } from "../../api/objects.js";
+import { beginOperation } from "../../api/operations.js";
 import { homeBucket, placeName, relativePath } from "../../api/places.js";
 import { canWrite } from "../../api/session.js";
-import { followFolder } from "../../api/shares.js";
-import { count, errorText } from "../../lib/format.js";
+import { count } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { modeOf } from "../../lib/modes.js";
 import { formDialog } from "../../ui/dialog.js";
 import { userText } from "../../ui/elements.js";
 import { field, select } from "../../ui/forms.js";
-import { toastNotices } from "../../ui/toast.js";
-import { Batch } from "./batch.js";
-import { describe, dialogWithHistoryNote, renamedPath, sample } from "./dialogs.js";
-import { nameOf, parentOf, pathOf } from "./listing.js";
+import { Batch, VERBS, undoOperations } from "./batch.js";
+import { dialogWithHistoryNote, renamedPath, sample } from "./dialogs.js";
+import { nameOf, parentOf, pathOf, selectionOf } from "./listing.js";
 import { folderPicker } from "./picker.js";
 import { shareMarks } from "./share-marks.js";
 import { vacateFolders } from "./vacate.js";
 
 /** @import { Bucket, StoredObject } from "../../api/types.js" */
-/** @import { Item } from "./batch.js" */
 /** @import { Entry, Folder } from "./listing.js" */
 
 /** @typedef {"Move" | "Copy"} Operation */
 
 /**
- * Where a file goes.
- * @typedef {{ item: Item, key: string, existing?: StoredObject }} Step
+ * Where the entries go.
+ * @typedef {{ bucket: string, paths: Map<Entry, string> }} Targets
  */
 
 /**
@@ -83,143 +79,110 @@ async function newPaths(operation, entries, { bucket, prefix }, signal) {
 }
 
 /**
- * Returns each remaining file's new key, with the object that already has it.
- * @param {Batch} batch
- * @param {string} bucket
- * @param {Map<Entry, string>} paths The new path of each entry.
+ * Returns the entries whose new paths are taken, each with a file that has or is below that path.
+ * @param {Entry[]} entries
+ * @param {Targets} targets
  * @param {AbortSignal} signal
  */
-async function plan(batch, bucket, paths, signal) {
-  /** @type {Map<string, Step>} */
-  const steps = new Map();
-  const items = await batch.remaining(signal);
-  const sources = new Set(items.map(({ object }) => `${object.bucket}/${object.key}`));
-  for (const item of items) {
-    const { entry, object } = item;
-    if (!paths.has(entry)) continue;
-    const key = paths.get(entry) + object.key.slice(pathOf(entry).length);
-    const isInside = !("key" in entry) && entry.bucket === bucket && key.startsWith(entry.prefix);
-    if (isInside || sources.has(`${bucket}/${key}`)) {
+async function findConflicts(entries, { bucket, paths }, signal) {
+  /** @type {Map<Entry, StoredObject>} */
+  const conflicts = new Map();
+  for (const entry of entries) {
+    const path = paths.get(entry);
+    if (path === undefined) continue;
+    if (!("key" in entry) && entry.bucket === bucket && path.startsWith(entry.prefix)) {
       throw new Error(
-        `${relativePath(bucket, key)} is inside the folder being moved or copied. Choose another path.`,
+        `${relativePath(bucket, path)} is inside the folder being moved or copied. Choose another path.`,
       );
     }
-    steps.set(key, { item, key });
-  }
-  for (const [entry, path] of paths) {
-    const found =
+    const existing =
       "key" in entry
-        ? [await findObject({ bucket, key: path }, signal)]
-        : walkObjects(bucket, { prefix: path }, signal);
-    for await (const existing of found) {
-      const step = existing && steps.get(existing.key);
-      if (step) step.existing = existing;
-    }
+        ? await findObject({ bucket, key: path }, signal)
+        : (await listObjects(bucket, { prefix: path, limit: 1 }, signal)).objects[0];
+    if (existing) conflicts.set(entry, existing);
   }
-  return [...steps.values()];
+  return conflicts;
 }
 
 /**
- * Two folders of the same name merge, so their markers are no conflict.
- * @param {Step} step
- */
-function isConflict({ item, existing }) {
-  return existing !== undefined && !(isFolderMarker(existing) && isFolderMarker(item.object));
-}
-
-/**
- * Asks what to do about taken names, and changes the steps accordingly.
- * @param {Batch} batch
+ * Asks what to do about taken names. Throws if the user cancels.
  * @param {string} bucket
- * @param {Step[]} steps
+ * @param {string[]} paths
  * @param {AbortSignal} signal
+ * @returns {Promise<string>} `both`, `skip` or `replace`.
  */
-async function resolveConflicts(batch, bucket, steps, signal) {
-  const conflicts = steps.filter(isConflict);
-  if (!conflicts.length) return;
+async function askAboutConflicts(bucket, paths, signal) {
   const { overwrite } = modeOf(await getBucket(bucket, signal));
+  const hasFolder = paths.some((path) => path.endsWith("/"));
   let choice = "";
   const agreed = await formDialog({
-    title: `${count(conflicts.length, "name")} already taken`,
+    title: `${count(paths.length, "name")} already taken`,
     action: "Continue",
     body: () => [
-      sample(conflicts, ({ key }) => html`<b>${userText(relativePath(bucket, key))}</b>`),
+      sample(paths, (path) => html`<b>${userText(relativePath(bucket, path))}</b>`),
       select("What to do", "choice", [
         ["both", "Keep both, adding a number"],
-        ["skip", "Skip these files"],
-        ["replace", "Replace the existing files"],
+        ["skip", hasFolder ? "Merge, and skip files whose names are taken" : "Skip these files"],
+        ["replace", hasFolder ? "Merge, and replace existing files" : "Replace the existing files"],
       ]),
-      html`<p class="muted">If you replace them: ${overwrite}</p>`,
+      html`<p class="muted">If you replace files: ${overwrite}</p>`,
     ],
     submit: (value) => (choice = value("choice")),
   });
   if (!agreed) throw new Error("Nothing was changed.");
-  const reserved = new Set(steps.map(({ key }) => key));
-  for (const step of conflicts) {
-    if (choice === "skip") batch.skip(step.item);
-    if (choice !== "both") continue;
-    step.key = await freePath(bucket, step.key, reserved, signal);
-    step.existing = undefined;
-  }
+  return choice;
 }
 
 /**
- * Each write requires its name to be as the plan found it, so no later change is overwritten.
+ * Moves or copies what remains of a batch. Each change requires its new name to be as the user saw
+ * it, so no later change is overwritten.
  * @param {Operation} operation
- * @param {Batch} batch
- * @param {string} bucket
- * @param {Step[]} steps
+ * @param {Batch<Entry>} batch
+ * @param {Bucket} source
+ * @param {Targets} targets A path changes if the user keeps both.
  * @param {AbortSignal} signal
  */
-function perform(operation, batch, bucket, steps, signal) {
-  const stepOf = new Map(steps.map((step) => [step.item, step]));
+async function transfer(operation, batch, source, targets, signal) {
+  const { bucket, paths } = targets;
+  /** @param {Entry} entry */
+  const targetOf = (entry) => paths.get(entry) ?? pathOf(entry);
+  const conflicts = await findConflicts(batch.remaining, targets, signal);
+  const taken = [...conflicts.keys()];
+  const choice = taken.length ? await askAboutConflicts(bucket, taken.map(targetOf), signal) : "";
+  if (choice === "both") {
+    const reserved = new Set(paths.values());
+    for (const entry of taken) {
+      paths.set(entry, await freePath(bucket, targetOf(entry), reserved, signal));
+    }
+    conflicts.clear();
+  }
+  const skipped = new Set(taken.filter((entry) => choice === "skip" && "key" in entry));
+  const leaving = batch.remaining.filter((entry) => paths.has(entry) && !skipped.has(entry));
+  if (operation === "Move" && leaving[0]) {
+    await vacateFolders(leaving, source, signal, `${bucket}/${targetOf(leaving[0])}`);
+  }
+  for (const entry of batch.remaining) {
+    if (!paths.has(entry) || skipped.has(entry)) batch.skip(entry);
+  }
+
   const names = new NameCheck();
-  /** @param {Item} item */
-  async function transfer(item) {
-    const { object } = item;
-    const { key, existing } = /** @type {Step} */ (stepOf.get(item));
-    const to = { bucket, key };
-    const moved = operation === "Move" && object.bucket === bucket ? object.key : undefined;
-    if (!existing && isFolderMarker(object)) await names.folder(bucket, key, signal);
-    else if (!existing) await names.file(to, signal, moved);
-    await (operation === "Move" ? moveObject : copyObject)(object, to, existing);
+  /** @param {Entry} entry */
+  async function change(entry) {
+    const existing = conflicts.get(entry);
+    if ("key" in entry) {
+      const to = { bucket, key: targetOf(entry) };
+      const moved = operation === "Move" && entry.bucket === bucket ? entry.key : undefined;
+      if (!existing) await names.file(to, signal, moved);
+      return (operation === "Move" ? moveObject : copyObject)(entry, to, existing);
+    }
+    const to = { bucket, prefix: targetOf(entry) };
+    // Closing the dialog does not cancel a folder.
+    await names.folder(bucket, to.prefix, new AbortController().signal);
+    const merge = !existing ? "never" : choice === "skip" ? "keep" : "replace";
+    const op = operation === "Move" ? "move" : "copy";
+    return beginOperation({ op, ...selectionOf(entry), to, merge });
   }
-  if (operation === "Copy") return batch.run(signal, transfer);
-
-  // Moving a shared folder's marker pauses its recipients' syncs, which would otherwise see its files
-  // as deleted. Each file therefore waits for the markers above it, which are listed before it.
-  /** @type {Map<string, Promise<void>>} */
-  const markerMoves = new Map();
-  return batch.run(signal, (item) => {
-    const { key } = item.object;
-    const above = [...key.matchAll(/\//g)].map(({ index }) =>
-      markerMoves.get(key.slice(0, index + 1)),
-    );
-    const move = Promise.all(above).then(() => transfer(item));
-    if (isFolderMarker(item.object)) markerMoves.set(key, move);
-    return move;
-  });
-}
-
-/**
- * Takes the shares and links of moved folders along. With an owner filter, only part of a folder
- * moved. A failure keeps the dialog open, because only a retry can still move the shares.
- * @param {string} bucket
- * @param {Map<Entry, string>} paths The new path of each entry.
- * @param {AbortSignal} signal
- */
-async function moveShares(bucket, paths, signal) {
-  if (signal.aborted) return;
-  for (const [entry, prefix] of paths) {
-    if ("key" in entry || entry.owner) continue;
-    const { notices } = await followFolder(entry, { bucket, prefix }).catch((cause) => {
-      throw new Error(
-        `The files were moved, but not the folder's shares. Try again. (${errorText(cause)})`,
-        { cause },
-      );
-    });
-    toastNotices(notices);
-  }
+  await batch.run(signal, change, ({ error }) => choice === "skip" && error.status === 412);
 }
 
 /**
@@ -231,7 +194,8 @@ async function moveShares(bucket, paths, signal) {
  */
 export function transferDialog(operation, entries, source, droppedOn) {
   const parent = entries[0] ? parentOf(entries[0]) : "";
-  const batch = new Batch(operation === "Move" ? "Moved" : "Copied", entries);
+  const undo = entries.some((entry) => "key" in entry) ? undefined : undoOperations;
+  const batch = new Batch(operation === "Move" ? VERBS.move : VERBS.copy, entries, undo);
   const folders = new Set(entries.flatMap((entry) => ("key" in entry ? [] : [entry.prefix])));
   const closed = new AbortController();
   const picker = folderPicker(
@@ -268,6 +232,7 @@ export function transferDialog(operation, entries, source, droppedOn) {
   const options = {
     title: `${operation} ${count(entries.length, "item")}`,
     action: `${operation} here`,
+    continuesWhenClosed: batch.continuesWhenClosed,
     body: () => [
       picker.view(),
       sharingNote(),
@@ -287,14 +252,7 @@ export function transferDialog(operation, entries, source, droppedOn) {
       }
       const { paths } = attempt;
       if (!paths.size) throw new Error("The selection is already in this folder. Choose another.");
-      const steps = await plan(batch, bucket, paths, signal);
-      await resolveConflicts(batch, bucket, steps, signal);
-      if (operation === "Move") await vacateFolders(entries, source, signal, destination);
-      for (const item of await batch.remaining(signal)) {
-        if (!paths.has(item.entry)) batch.skip(item);
-      }
-      await perform(operation, batch, bucket, steps, signal);
-      if (operation === "Move") await moveShares(bucket, paths, signal);
+      await transfer(operation, batch, source, { bucket, paths }, signal);
     },
   };
   const dialog =
@@ -320,28 +278,22 @@ export function transferDialog(operation, entries, source, droppedOn) {
  */
 export function renameFolderDialog(folder, settings) {
   const { bucket, prefix } = folder;
-  const batch = new Batch("Moved", [folder]);
+  const batch = new Batch(VERBS.move, /** @type {Entry[]} */ ([folder]), undoOperations);
   return dialogWithHistoryNote(settings, {
     title: "Rename folder",
     action: "Rename",
-    body: () =>
-      html`<p>${describe(folder)} are moved one at a time.</p>
-        ${field("New name", "name", { value: nameOf(folder).slice(0, -1) })} ${batch.view()}`,
+    continuesWhenClosed: batch.continuesWhenClosed,
+    body: () => [
+      folder.owner ? html`<p>Only the files owned by ${folder.owner} are moved.</p>` : nothing,
+      field("New name", "name", { value: nameOf(folder).slice(0, -1) }),
+      batch.view(),
+    ],
     async submit(value, signal) {
       const target = `${renamedPath(folder, value("name"))}/`;
       if (target === prefix) return;
       await new NameCheck().folder(bucket, target, signal);
       const paths = new Map([[folder, target]]);
-      const steps = await plan(batch, bucket, paths, signal);
-      const taken = steps.find(isConflict);
-      if (taken) {
-        throw new Error(
-          `${relativePath(bucket, taken.key)} already exists. Rename or delete it, then try again.`,
-        );
-      }
-      await vacateFolders([folder], settings, signal, `${bucket}/${target}`);
-      await perform("Move", batch, bucket, steps, signal);
-      await moveShares(bucket, paths, signal);
+      await transfer("Move", batch, settings, { bucket, paths }, signal);
     },
   });
 }

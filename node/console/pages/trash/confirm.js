@@ -7,7 +7,7 @@ import { html, nothing } from "../../lib/lit.js";
 import { formDialog } from "../../ui/dialog.js";
 import { notice, titledList, userText } from "../../ui/elements.js";
 import { toastNotices } from "../../ui/toast.js";
-import { withoutNewReaders } from "./dialogs.js";
+import { allowsNewReaders } from "./dialogs.js";
 import { Progress, shortList } from "./progress.js";
 
 /** @import { CheckedStep, Step } from "../../api/trash.js" */
@@ -24,9 +24,9 @@ export async function checkSteps(bucket, prefix, steps, signal) {
   const restores = steps.filter(({ action }) => action === "restore");
   const absent = new Set(restores.filter(({ current }) => !current).map(({ key }) => key));
   const trash = absent.size ? await readTrash(bucket, prefix, signal) : [];
-  const deleted = trash.filter(({ key }) => absent.has(key));
-  const withheld = new Set(deleted.map(({ key }) => key));
-  for (const { key } of await withoutNewReaders(bucket, deleted)) withheld.delete(key);
+  const exposed = trash.filter(({ key, gains_readers }) => gains_readers && absent.has(key));
+  const includesAll = await allowsNewReaders(exposed.map((file) => ({ ...file, bucket })));
+  const withheld = new Set(includesAll ? [] : exposed.map(({ key }) => key));
   const allowed = restores.filter(({ key }) => !withheld.has(key));
   const others = steps.filter(({ action }) => action !== "restore");
   return [...(await checkPlan(bucket, allowed, signal)), ...others];

@@ -1,5 +1,5 @@
-// Groups deleted files into deletions. Every client deletes a folder one file at a time, so a
-// deletion is what one person deleted without a pause.
+// Groups deleted files into deletions. The cluster records which files a folder's deletion took.
+// Among the other files, a deletion is what one person deleted without a pause.
 
 import { PAGE_ROWS, ifDenied } from "../../api/client.js";
 import { listTrash, readTrash } from "../../api/trash.js";
@@ -9,6 +9,7 @@ import { listTrash, readTrash } from "../../api/trash.js";
 /**
  * @typedef {object} Deletion
  * @property {string} path The file, or the innermost folder that held all the files.
+ * @property {string} [id] The folder operation that deleted them, if the row is a folder of it.
  * @property {TrashEntry[]} files Newest first. Empty for a folder whose files were not listed.
  */
 
@@ -29,7 +30,8 @@ export async function asOneDeletion(deleteFiles) {
 }
 
 /**
- * Returns the deletions, newest first. Each is within one file or subfolder of `prefix`.
+ * Returns the deletions, newest first. Each is within one file or subfolder of `prefix`, so opening
+ * a deleted folder shows its parts.
  * @param {TrashEntry[]} entries
  * @param {string} prefix
  */
@@ -41,18 +43,30 @@ export function groupDeletions(entries, prefix) {
   // A marker's version is its position in the log, which a jump of the clock cannot reorder.
   for (const file of entries.sort((a, b) => Number(b.marker) - Number(a.marker))) {
     const child = file.key.slice(0, file.key.indexOf("/", prefix.length) + 1) || file.key;
-    const id = `${file.deleted_by}/${child}`;
+    const id = `${file.deletion ?? ""}/${file.deleted_by}/${child}`;
     const startMs = Date.parse(file.deleted);
     const later = open.get(id);
-    const isPart = later && Math.abs(later.startMs - startMs) < PAUSE_MS;
-    /** @type {Deletion} */
-    const deletion = isPart ? later.deletion : { path: file.key, files: [] };
-    if (isPart) deletion.path = commonFolder(deletion.path, file.key);
-    else deletions.push(deletion);
+    const isPart = later && (file.deletion || Math.abs(later.startMs - startMs) < PAUSE_MS);
+    const deletion = isPart ? later.deletion : newDeletion(file, child, prefix);
+    if (!isPart) deletions.push(deletion);
+    else if (!deletion.id) deletion.path = commonFolder(deletion.path, file.key);
     deletion.files.push(file);
     open.set(id, { deletion, startMs });
   }
   return deletions;
+}
+
+/**
+ * @param {TrashEntry} file
+ * @param {string} child The file or subfolder of `prefix` that holds it.
+ * @param {string} prefix
+ * @returns {Deletion}
+ */
+function newDeletion({ key, deletion, deleted_folder = "" }, child, prefix) {
+  // The marker of the open folder stands only for itself, like a file.
+  if (!deletion || !child.endsWith("/") || child === prefix) return { path: key, files: [] };
+  const path = deleted_folder.startsWith(child) ? deleted_folder : child;
+  return { path, id: deletion, files: [] };
 }
 
 /**

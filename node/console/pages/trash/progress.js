@@ -32,10 +32,6 @@ export class Progress {
     return this.#done.size;
   }
 
-  get firstFailure() {
-    return this.#failures[0] ?? "";
-  }
-
   view() {
     return [
       this.done ? html`<p role="status">${count(this.done, "file")} done.</p>` : nothing,
