@@ -252,8 +252,13 @@ test("a published folder that is renamed or deleted leaves no public name behind
   await cluster.api("PUT", "buckets/vacated/public?prefix=c/inner/");
   await ui.open("folder", { bucket: "vacated", prefix: "c/inner/" });
   await ui.act("Delete", "note.txt");
+  await ui.complete("Delete");
+  // A folder that only loses its last file stays, and so does its publication.
+  expect(await cluster.keys("vacated")).toEqual(["c/inner/"]);
+  expect(await published()).toEqual(["c/inner/"]);
+  await ui.open("folder", { bucket: "vacated", prefix: "c/" });
+  await ui.act("Delete", "inner/");
   await ui.submit("Delete");
-  await expect(ui.page.getByText("inner will be empty, which ends its publication.")).toBeVisible();
   await ui.complete("Stop and continue");
   expect(await published()).toBeUndefined();
 });

@@ -307,6 +307,8 @@ testWithOwnCluster(1)(
         "Best/a (2).jpg",
         "Best/a.jpg",
         "Best/b.jpg",
+        "Trip/June/",
+        "Trip/May/",
         "c.jpg",
       ]);
       await expect(ui.link("a (2).jpg")).toBeVisible();
@@ -351,7 +353,7 @@ testWithOwnCluster(1)(
       await ui.click("More actions", viewer);
       await page.getByRole("menuitem", { name: "Delete" }).click();
       await ui.complete("Delete");
-      await expect(page.getByText("1 item", { exact: true })).toBeVisible();
+      await expect(page.getByText("2 items", { exact: true })).toBeVisible();
     });
   },
 );

@@ -276,6 +276,33 @@ test("an empty folder is stored, moved and deleted", async ({ ui, page, cluster 
   expect(await cluster.keys("hollow")).toEqual([]);
 });
 
+test("a folder stays when its last file or subfolder leaves", async ({
+  ui,
+  page,
+  cluster,
+  expectedErrors,
+}) => {
+  const bucket = "staying";
+  await fill(cluster, bucket, ["a/only", "b/1", "b/2", "c/sub/1", "d/only"]);
+  await ui.signIn("folder", { bucket, prefix: "a/" });
+  await ui.link("only").dragTo(ui.link(bucket));
+  await expect(page.getByText("This folder is empty")).toBeVisible();
+  async function remove(prefix, name) {
+    await ui.open("folder", { bucket, prefix });
+    await ui.act("Delete", name);
+    await ui.complete("Delete");
+  }
+  await remove("b/", "1");
+  await remove("c/", "sub/");
+  expect(await cluster.keys(bucket)).toEqual(["a/", "b/2", "c/", "d/only", "only"]);
+
+  // A quota that has no room for the marker does not prevent the deletion.
+  expectedErrors.push(/Failed to load.*staying\/d%2F\)/);
+  await cluster.api("PATCH", `buckets/${bucket}`, { quota_objects: 5 });
+  await remove("d/", "only");
+  expect(await cluster.keys(bucket)).not.toContain("d/only");
+});
+
 test("a menu works by mouse and keyboard, and stays within the window", async ({
   ui,
   page,

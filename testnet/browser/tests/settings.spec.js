@@ -185,7 +185,7 @@ test("a user works in the one folder that a policy allows", async ({
   expect((await ui.download(() => ui.click("Download"))).bytes.toString()).toBe("my notes");
   await ui.act("Delete");
   await ui.complete("Delete");
-  expect(await cluster.keys("homes")).toEqual(["home/other/secret.txt"]);
+  expect(await cluster.keys("homes")).toEqual(["home/ines/", "home/other/secret.txt"]);
   await ui.open("bucket", { name: "homes" });
   await expect(ui.region("Lifecycle rules")).toContainText("No rules that you may see");
   await expect(ui.region("Policy")).toBeHidden();

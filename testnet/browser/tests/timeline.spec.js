@@ -185,7 +185,7 @@ testWithOwnCluster(1)(
     await ui.dialog.getByLabel("My files/Camera/b.jpg").check();
     await ui.submit("Continue");
     await ui.complete("Delete");
-    expect(await ann.keys(ann.home)).toEqual(["Filed/a.jpg", "c.jpg"]);
+    expect(await ann.keys(ann.home)).toEqual(["Camera/", "Filed/a.jpg", "c.jpg"]);
 
     await ui.click("Delete 1 selected");
     await ui.dialog.getByLabel("All of these").check();
@@ -193,7 +193,7 @@ testWithOwnCluster(1)(
     await ui.submit("Delete");
     await expect(ui.dialog).toContainText("d.mov");
     await ui.complete("Delete");
-    expect(await ann.keys(ann.home)).toEqual([]);
+    expect(await ann.keys(ann.home)).toEqual(["Camera/", "Filed/"]);
     expect(await ben.keys(ben.home)).toEqual(["Lent/", "Lent/d.jpg", "Ours/"]);
   },
 );
