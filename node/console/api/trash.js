@@ -39,7 +39,7 @@ export const DAY_MS = 86_400_000;
 /**
  * Returns the next page that has entries. A versioned bucket can have empty ones before it.
  * @param {string} bucket
- * @param {{ prefix: string, delimiter?: string, after?: string | null, limit?: number }} query
+ * @param {{ prefix: string, delimiter?: string, reused?: boolean, after?: string | null, limit?: number }} query
  * @param {AbortSignal} [signal]
  * @returns {Promise<TrashPage>}
  */

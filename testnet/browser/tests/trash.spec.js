@@ -255,6 +255,29 @@ test("deletions are told apart by record, or by person and pause, up to a limit"
   await expect(ui.button("Restore a")).toBeVisible();
 });
 
+test("the trash says where a deleted file is whose name was taken", async ({ ui, cluster }) => {
+  const member = await createMember(cluster, "reuser");
+  const bucket = member.home;
+  await putAll(member, bucket, ["report.txt", "draft.txt"]);
+  await deleteAll(member, bucket, ["report.txt"]);
+  const from = { bucket, key: "draft.txt" };
+  await member.api("POST", `objects/${bucket}/report.txt`, { op: "move", from });
+
+  await ui.signIn("trash", { bucket }, member.token);
+  const reused = ui.region("Deleted files whose names are in use again");
+  await expect(reused).toContainText("My files/report.txt");
+  await ui.link("Trash").click();
+  await expect(ui.button("Show by folder")).toBeVisible();
+  await expect(reused).toContainText(/report\.txt.*deleted by reuser/s);
+  await ui.inspect("trash-reused");
+  const saved = await ui.download(() => ui.click("Download the deleted My files/report.txt"));
+  expect(saved.bytes.toString()).toBe("content of report.txt");
+  await reused.getByRole("link").click();
+  await ui.button("Restore", ui.row("21 B")).click();
+  await ui.complete("Restore");
+  expect(await member.text(bucket, "report.txt")).toBe("content of report.txt");
+});
+
 test("a folder returns to an earlier time after a preview", async ({ ui, cluster, page }) => {
   const bucket = "trash-rewind";
   const keys = ["work/lost.txt", "work/renamed.txt", "work/replaced.txt"];

@@ -12,6 +12,7 @@ import { button, emptyState, loaded, notice, pageHeader } from "../../ui/element
 import { pager } from "../../ui/table.js";
 import { GROUPED_FILES_MAX, groupDeletions } from "./deletions.js";
 import { purgeDialog } from "./dialogs.js";
+import { listReused, reusedCard } from "./reused.js";
 import { TrashSelection, deletionTable, placeLink } from "./rows.js";
 
 /** @import { Place, Row } from "./rows.js" */
@@ -67,7 +68,10 @@ async function readPlace({ settings, prefix }, signal) {
     throw new Error(`It has more than ${number(GROUPED_FILES_MAX)} deleted files.`);
   }
   const user = currentSession()?.user.name;
-  return files.filter(({ deleted_by }) => settings.owner === user || deleted_by === user);
+  /** @param {{ deleted_by: string }} file */
+  const isOwn = ({ deleted_by }) => settings.owner === user || deleted_by === user;
+  const reused = await listReused(settings.name, prefix, signal);
+  return { files: files.filter(isOwn), reused: reused.filter(isOwn) };
 }
 
 /**
@@ -77,7 +81,7 @@ async function readPlace({ settings, prefix }, signal) {
 async function readEverywhere(signal) {
   const { places, hasMore } = await listPlaces(signal);
   const deadline = AbortSignal.any([signal, AbortSignal.timeout(READ_TIME_MS)]);
-  /** @type {Map<Place, import("../../api/trash.js").TrashEntry[]>} */
+  /** @type {Map<Place, Awaited<ReturnType<typeof readPlace>>>} */
   const found = new Map();
   /** @type {{ place: Place, reason: string }[]} */
   const gaps = [];
@@ -97,13 +101,16 @@ async function readEverywhere(signal) {
   const rows = places.flatMap((place) => {
     /** @param {{ key: string }} file */
     const idOf = ({ key }) => `${place.settings.name}/${key}`;
-    const files = (found.get(place) ?? []).filter((file) => !seen.has(idOf(file)));
+    const files = (found.get(place)?.files ?? []).filter((file) => !seen.has(idOf(file)));
     for (const file of files) seen.add(idOf(file));
     return groupDeletions(files, place.prefix).map((deletion) => ({ ...deletion, ...place }));
   });
   // A marker's version is its position in the log, which all buckets share.
   rows.sort((a, b) => Number(b.files[0]?.marker) - Number(a.files[0]?.marker));
-  return { rows, gaps, hasMore };
+  const reused = places.flatMap((place) => found.get(place)?.reused ?? []);
+  // Two places can overlap.
+  const distinct = new Map(reused.map((file) => [file.marker, file]));
+  return { rows, reused: [...distinct.values()], gaps, hasMore };
 }
 
 /** @param {Awaited<ReturnType<typeof readEverywhere>>} trash */
@@ -173,5 +180,6 @@ export function trashOverviewPage(_params, signal) {
       </div>
       ${loaded(pages, "the trash", content)} ${pager(pages)}
     </div>
+    ${reusedCard(pages.value?.reused)}
   `;
 }

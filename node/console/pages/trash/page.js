@@ -24,6 +24,7 @@ import { GROUPED_FILES_MAX, listDeletions } from "./deletions.js";
 import { purgeDialog, restoreFolderDialog } from "./dialogs.js";
 import { rewindButton, trashLink } from "./links.js";
 import { trashOverviewPage } from "./overview.js";
+import { listReused, reusedCard } from "./reused.js";
 import { TrashSelection, deletionTable } from "./rows.js";
 
 /** @import { Bucket } from "../../api/types.js" */
@@ -87,15 +88,16 @@ function folderView(bucket, prefix, signal) {
   const everything = { path: prefix, files: [] };
   const ticked = new TrashSelection();
   const pages = new PagedResource(signal, async (cursor = "0/", signal) => {
-    const [page, settings] = await Promise.all([
+    const [page, settings, reused] = await Promise.all([
       listDeletions({ bucket, prefix }, cursor, signal),
       openPlace(bucket, prefix, signal),
+      listReused(bucket, prefix, signal),
     ]);
     signal.throwIfAborted();
     /** @param {import("./deletions.js").Deletion} deletion */
     const placed = (deletion) => ({ ...deletion, settings, prefix });
     ticked.update(page.all.map(placed));
-    return { ...page, rows: page.rows.map(placed), settings };
+    return { ...page, rows: page.rows.map(placed), settings, reused };
   });
   folderEvents.addEventListener("change", pages.reload, { signal });
 
@@ -136,5 +138,6 @@ function folderView(bucket, prefix, signal) {
       </div>
       ${loaded(pages, "the trash", content)} ${pager(pages)}
     </div>
+    ${reusedCard(pages.value?.reused)}
   `;
 }
