@@ -223,6 +223,7 @@ export function listVersions({ bucket, key }, after, signal) {
  * @param {ObjectName} name
  * @param {StoredObject | undefined} expected
  * @param {object} body
+ * @returns {Promise<StoredObject>}
  */
 function change(name, expected, body) {
   return request("POST", objectUrl(name), { body, headers: precondition(expected) });

@@ -178,6 +178,9 @@ function describe(upload) {
     case "queued":
       return ["Waiting", control("Cancel", [upload], cancel)];
     case "sending":
+      if (upload.isHeld) {
+        return ["Waiting for its folder to move", control("Cancel", [upload], cancel)];
+      }
       if (isCommitting(upload)) return ["Saving…", nothing];
       return [
         `${upload.isPaused ? "Interrupted, retrying. " : ""}${bytes(upload.sentBytes)} of ${bytes(file.size)}`,

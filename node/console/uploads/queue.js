@@ -6,6 +6,7 @@ import { findObject, objectUrl, precondition } from "../api/objects.js";
 import { errorText } from "../lib/format.js";
 import { redraw } from "../lib/view.js";
 import { isIdentical } from "./identical.js";
+import { followMoves, watchMoves } from "./renames.js";
 import { PART_BYTES_MIN, ResumableUpload } from "./resumable.js";
 
 /** Browsers open six connections to a host. The rest stay free for browsing. */
@@ -34,6 +35,8 @@ const RETRY_DELAYS_MS = [500, 1500, 4000, ...Array(60).fill(10_000)];
  *   them, so that a write whose response was lost is recognised instead of conflicting with itself.
  * @property {boolean} [hasSingleCopy] Whether any part of it was stored with only one copy.
  * @property {boolean} [isPaused] Whether it is waiting to be retried.
+ * @property {boolean} [isHeld] Whether it is waiting for the end of its folder's move.
+ * @property {string} [version] The version that it stored.
  */
 
 /** @type {Upload[]} */
@@ -70,6 +73,7 @@ export function enqueue(settings, key, file) {
   const upload = { bucket: settings.name, key, settings, file, state: "queued", sentBytes: 0 };
   if (file.size > PART_BYTES_MIN) upload.resumable = new ResumableUpload(file);
   uploads.push(upload);
+  watchMoves(upload);
   waiting.add(upload);
   startWaiting();
 }
@@ -78,6 +82,7 @@ export function enqueue(settings, key, file) {
 export function retry(upload) {
   if (upload.state === "sending" || upload.state === "done") return;
   upload.state = "queued";
+  watchMoves(upload);
   waiting.add(upload);
   startWaiting();
 }
@@ -216,6 +221,7 @@ async function findTarget(upload, signal) {
  */
 async function send(upload, signal) {
   if (!upload.headers) {
+    await followMoves(upload, signal);
     const { existing, isPresent } = await findTarget(upload, signal);
     if (isPresent) {
       upload.wasPresent = true;
@@ -238,7 +244,8 @@ async function send(upload, signal) {
   }
   const onSingleCopy = () => (upload.hasSingleCopy = true);
   const options = { headers: upload.headers, signal, onProgress, onSingleCopy };
-  if (upload.resumable) await upload.resumable.send(upload, options);
-  else await sendFile(objectUrl(upload), upload.file, options);
+  const stored = await (upload.resumable?.send(upload, options) ??
+    sendFile(objectUrl(upload), upload.file, options));
+  upload.version = stored?.version;
   return "done";
 }

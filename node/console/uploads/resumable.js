@@ -40,6 +40,7 @@ export class ResumableUpload {
    * Sends what is missing and commits the object with `headers`. Call it again after a failure.
    * @param {import("../api/types.js").ObjectName} name
    * @param {UploadOptions} options
+   * @returns {Promise<import("../api/types.js").StoredObject>}
    */
   async send(name, options) {
     const { headers, signal, onProgress, onSingleCopy } = options;
@@ -52,7 +53,7 @@ export class ResumableUpload {
       /** @type {Stored} */
       const { cid, size } = (this.#joined ??= await join(upload, this.#parts, options));
       const body = { op: "name", cid, size, upload, content_type: this.#file.type || undefined };
-      await request("POST", objectUrl(name), { body, headers, onSingleCopy });
+      return await request("POST", objectUrl(name), { body, headers, onSingleCopy });
     } catch (error) {
       // The upload has expired or lost a block, so the next attempt must start over.
       if (error instanceof ApiError && error.status === 409) this.discard();

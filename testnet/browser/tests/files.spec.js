@@ -84,6 +84,44 @@ test("uploads can be cancelled and retried, and never replace an unseen write", 
   expect(await cluster.text("races", "raced.txt")).toBe("theirs again");
 });
 
+for (const renamer of ["this tab", "someone else"]) {
+  test(`an upload follows a folder that ${renamer} renames`, async ({
+    ui,
+    page,
+    cluster,
+  }, info) => {
+    const bucket = `followed-${renamer.replace(" ", "-")}`;
+    await cluster.api("PUT", `buckets/${bucket}`);
+    const names = Array.from({ length: 12 }, (_, n) => `${10 + n}.txt`);
+    const files = Object.fromEntries(names.map((name) => [name, name]));
+    const tree = await writeTree(info.outputPath("Trip"), files);
+    await ui.signIn("folder", { bucket });
+    // Two files arrive before the rename, three are on their way, and the others are waiting.
+    const sent = [];
+    let release;
+    const released = new Promise((resolve) => (release = resolve));
+    await page.route(/objects\/.*\.txt$/, async (route, request) => {
+      if (request.method() === "PUT" && sent.push(request.url()) > 2) await released;
+      await route.continue();
+    });
+    await Promise.all([page.waitForResponse(/operations$/), ui.choose("Upload folder", tree)]);
+    await expect.poll(() => sent.length).toBe(5);
+
+    if (renamer === "this tab") {
+      await ui.act("Rename", "Trip/");
+      await ui.complete("Rename", { "New name": "Oslo" });
+    } else {
+      const [folder, to] = ["Trip/", "Oslo/"].map((prefix) => ({ bucket, prefix }));
+      await cluster.api("POST", "operations?wait_ms=20000", { op: "move", folder, to });
+    }
+    await expect(ui.uploads).toContainText("Oslo/");
+    release();
+    await expect.poll(() => cluster.keys(bucket)).toEqual(names.map((name) => `Oslo/${name}`));
+    expect(sent.filter((url) => url.includes("Oslo"))).toHaveLength(7);
+    await expect(ui.link("Trip")).toBeHidden();
+  });
+}
+
 test("a dropped tree keeps its empty folders", async ({ ui, page, cluster }, info) => {
   await cluster.put("trees", "tree/taken", "a file");
   const tree = await writeTree(info.outputPath("tree"), { "full/a.txt": "a" });

@@ -18,6 +18,7 @@ import { modeOf } from "../../lib/modes.js";
 import { formDialog } from "../../ui/dialog.js";
 import { userText } from "../../ui/elements.js";
 import { field, select } from "../../ui/forms.js";
+import { holdUploads } from "../../uploads/renames.js";
 import { Batch, VERBS, undoOperations } from "./batch.js";
 import { dialogWithHistoryNote, renamedPath, sample } from "./dialogs.js";
 import { nameOf, parentOf, pathOf, selectionOf } from "./listing.js";
@@ -182,7 +183,14 @@ async function transfer(operation, batch, source, targets, signal) {
     const op = operation === "Move" ? "move" : "copy";
     return beginOperation({ op, ...selectionOf(entry), to, merge });
   }
-  await batch.run(signal, change, ({ error }) => choice === "skip" && error.status === 412);
+  const folders = leaving.flatMap((entry) => ("key" in entry ? [] : [entry]));
+  const releaseUploads = await holdUploads(operation === "Move" ? folders : []);
+  const earlier = batch.operations.length;
+  try {
+    await batch.run(signal, change, ({ error }) => choice === "skip" && error.status === 412);
+  } finally {
+    await releaseUploads(batch.operations.slice(earlier));
+  }
 }
 
 /**
