@@ -116,7 +116,7 @@ export function isFolderMarker({ key, size }) {
 /**
  * Returns the file's own date if its upload recorded one, or else the time of the upload. A move
  * changes `modified`, and keeps that time in `saved`.
- * @param {StoredObject & { saved?: string | null }} object
+ * @param {StoredObject} object
  */
 export function fileDate({ metadata, saved, modified }) {
   const recorded = new Date(Number(metadata?.mtime || NaN) * 1000);

@@ -3,33 +3,16 @@
 import { sleep } from "../lib/view.js";
 import { ApiError, apiUrl, isTransient, request } from "./client.js";
 
-/** @typedef {{ bucket: string, prefix: string }} FolderName */
-/** @typedef {"never" | "keep" | "replace"} MergeRule */
-/** @typedef {{ status: number, detail: string }} Problem */
-/** @typedef {{ key: string, error: Problem }} RefusedFile */
+/** @typedef {import("./types.js").FolderName} FolderName */
+/** @typedef {import("./types.js").MergeRule} MergeRule */
+/** @typedef {import("./types.js").RefusedFile} RefusedFile */
+/** @typedef {import("./types.js").FolderOperation} FolderOperation */
 /**
  * @typedef {{ op: "move" | "copy", folder: FolderName, to: FolderName, merge: MergeRule, owner?: string }
  *   | { op: "delete", folder: FolderName, owner?: string }
  *   | { op: "restore", folder: FolderName, deletion?: string, force: boolean }
  *   | { op: "purge", folder: FolderName, deletion?: string }
  *   | { op: "undo", id: string }} OperationRequest
- */
-/**
- * @typedef {object} FolderOperation
- * @property {string | null} id Null below feature level 8, where it has ended when the peer responds.
- * @property {"move" | "copy" | "delete" | "restore" | "purge"} op
- * @property {FolderName} folder
- * @property {FolderName | null} to
- * @property {boolean} partial Whether it selects only some of the folder's files.
- * @property {string} user
- * @property {"running" | "finished" | "stopped" | "failed"} state
- * @property {Problem | null} error
- * @property {number} total
- * @property {number} done
- * @property {number} refused_count
- * @property {RefusedFile[]} refused The first 1,000, once it has ended.
- * @property {string[]} notices
- * @property {boolean} can_undo
  */
 
 /** How long a response waits for the operation's end, and so how often its progress is shown. */

@@ -275,6 +275,29 @@ export interface components {
       since_ms?: number | null;
       subject: string;
     };
+    FolderName: {
+      bucket: string;
+      prefix: string;
+    };
+    FolderOperation: {
+      can_undo: boolean;
+      done: number;
+      error?: components["schemas"]["Problem"] | null;
+      files: components["schemas"]["OperationFile"][];
+      folder: components["schemas"]["FolderName"];
+      id?: string | null;
+      next?: string | null;
+      notices: string[];
+      op: string;
+      partial: boolean;
+      refused: components["schemas"]["RefusedFile"][];
+      refused_count: number;
+      started: string;
+      state: components["schemas"]["OperationState"];
+      to?: components["schemas"]["FolderName"] | null;
+      total: number;
+      user: string;
+    };
     FollowInfo: {
       cluster: string;
       cluster_id: string;
@@ -472,6 +495,7 @@ export interface components {
       peer_id: string;
       version?: string | null;
     };
+    MergeRule: "never" | "keep" | "replace" | "update";
     NameLookup: {
       addresses?: string[] | null;
       name: string;
@@ -503,6 +527,7 @@ export interface components {
       modified: string;
       owner: string;
       public?: boolean;
+      saved?: string | null;
       size: number;
       tags: {
         [key: string]: string;
@@ -576,6 +601,12 @@ export interface components {
       remedy: string;
       subject?: string;
     };
+    OperationFile: {
+      key: string;
+      object?: components["schemas"]["ObjectInfo"] | null;
+      version?: string | null;
+    };
+    OperationState: "running" | "finished" | "stopped" | "failed";
     OwnCatalog: {
       entries: number;
       id: string;
@@ -680,6 +711,14 @@ export interface components {
       size: number;
       taken: string;
     };
+    Problem: {
+      detail: string;
+      kind: string;
+      retry_after_ms?: number | null;
+      status: number;
+      title: string;
+      type: string;
+    };
     QuotaReport: {
       buckets: number;
       bytes: number;
@@ -694,6 +733,10 @@ export interface components {
       user: string;
     };
     Reach: "direct" | "relayed" | "unreachable" | "unknown";
+    RefusedFile: {
+      error: components["schemas"]["Problem"];
+      key: string;
+    };
     RemoteListing: components["schemas"]["ObjectInfoList"] & {
       cluster: string;
       cluster_id: string;
@@ -850,6 +893,8 @@ export interface components {
       content_type: string;
       deleted: string;
       deleted_by: string;
+      deleted_folder?: string | null;
+      deletion?: string | null;
       gains_readers?: boolean;
       key: string;
       left_ms?: number | null;

@@ -2,20 +2,8 @@
 
 import { PAGE_ROWS, apiUrl, request } from "./client.js";
 
-/**
- * @typedef {object} TrashEntry
- * @property {string} key
- * @property {string | null} version Null if only delete markers remain.
- * @property {number} size
- * @property {string} content_type
- * @property {string} marker
- * @property {string} deleted
- * @property {string} deleted_by
- * @property {number | null} left_ms Null if there is no limit.
- * @property {boolean} [gains_readers] Whether its name was shared or published after the deletion.
- * @property {string} [deletion] The id of the folder operation that deleted it.
- * @property {string} [deleted_folder] The prefix of the folder that this operation deleted.
- */
+/** @typedef {import("./types.js").TrashEntry} TrashEntry */
+/** @typedef {import("./types.js").ActivityRow} ActivityRow */
 /** @typedef {Pick<TrashEntry, "key" | "version" | "gains_readers">} DeletedVersion */
 /** @typedef {{ objects: TrashEntry[], prefixes: string[], next: string | null }} TrashPage */
 /**
@@ -26,10 +14,6 @@ import { PAGE_ROWS, apiUrl, request } from "./client.js";
  * @property {string | null} at The time that the file returns to.
  * @property {string | null} [index] The position in the log that it returns to.
  * @property {string | null} [reason] Why it stays.
- */
-/**
- * @typedef {{ id: string, user: string | null, started: string, example: string }
- *   & Record<"added" | "changed" | "renamed" | "deleted", number>} ActivityRow
  */
 /** @typedef {{ refusal?: { detail: string } | null, obstacle?: string | null, notices?: string[] }} Forecast */
 /** @typedef {Step & Forecast} CheckedStep */

@@ -58,7 +58,14 @@ export type Listeners = Schema<"Listeners">;
 export type Share = Schema<"ShareInfo">;
 export type WebhookStatus = Schema<"WebhookStatus">;
 export type Photo = Schema<"Photo">;
-export type TrashEntry = Schema<"TrashEntry">;
+export type TrashEntry = Schema<"TrashEntry", { deletion?: string; deleted_folder?: string }>;
+export type FolderName = Schema<"FolderName">;
+export type MergeRule = Schema<"MergeRule">;
+export type RefusedFile = Schema<"RefusedFile">;
+export type FolderOperation = Schema<
+  "FolderOperation",
+  { op: "move" | "copy" | "delete" | "restore" | "purge" }
+>;
 export type ActivityRow = Schema<"ActivityRow">;
 
 export type Mark = Schema<"Mark">;
