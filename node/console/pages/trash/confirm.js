@@ -62,7 +62,7 @@ export async function confirmRestore({ bucket, prefix, at, steps, movedIn = [], 
   const group = (files, heading) =>
     files.length
       ? html`<div>
-          <b>${count(files.length, "file")} ${heading}</b>
+          <b>${count(files.filter(({ key }) => !key.endsWith("/")).length, "file")} ${heading}</b>
           ${shortList(files.map(({ key }) => key))}
         </div>`
       : nothing;

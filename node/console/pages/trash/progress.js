@@ -28,9 +28,8 @@ export class Progress {
   /** @type {string[]} */
   #failures = [];
 
-  get done() {
-    return this.#done.size;
-  }
+  /** The files that are done. Folders do not count. */
+  done = 0;
 
   view() {
     return [
@@ -54,6 +53,7 @@ export class Progress {
         try {
           await change(file);
           this.#done.add(file.key);
+          if (!file.key.endsWith("/")) this.done += 1;
         } catch (error) {
           this.#failures.push(`${file.key}: ${errorText(error)}`);
           // The others would fail in the same way.
