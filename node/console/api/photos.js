@@ -7,6 +7,11 @@ import { allPages, apiUrl, request } from "./client.js";
 /** The most photos that a peer returns at once. */
 export const PHOTO_ROWS_MAX = 1000;
 
+/** The peer dates a photo without a camera's time by this clock. */
+function zone() {
+  return { utc_offset: -new Date().getTimezoneOffset() };
+}
+
 /**
  * `pending` counts the files whose date the peer has not read yet. They may change months.
  * While the index is `building`, files may be missing.
@@ -14,7 +19,7 @@ export const PHOTO_ROWS_MAX = 1000;
  * @returns {Promise<{ months: { month: string, count: number }[], pending: number, building: boolean }>}
  */
 export function listMonths(signal) {
-  return request("GET", apiUrl(["photos", "months"]), { signal });
+  return request("GET", apiUrl(["photos", "months"], zone()), { signal });
 }
 
 /**
@@ -23,7 +28,7 @@ export function listMonths(signal) {
  * @returns {Promise<{ photos: Photo[], next: string | null }>}
  */
 export function listPhotos(query, signal) {
-  return request("GET", apiUrl(["photos"], query), { signal });
+  return request("GET", apiUrl(["photos"], { ...query, ...zone() }), { signal });
 }
 
 /**

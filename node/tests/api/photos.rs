@@ -125,4 +125,10 @@ async fn the_name_dates_a_file_and_a_rename_changes_no_date() {
     admin.request("POST objects/box/beach.jpg").json(&body).expect(200).await;
     let photos = wait_for_photos(&admin, &["beach.jpg", keys[1], keys[2]]).await;
     assert_eq!(column(&photos, "taken"), dates);
+
+    // Only a file time depends on the viewer's zone.
+    let in_honolulu = get(&admin, "photos?utc_offset=-600").await;
+    let evening = "2001-09-08T15:46:40";
+    assert_eq!(column(&in_honolulu["photos"], "taken"), [dates[0], evening, evening]);
+    admin.request("GET photos/months?utc_offset=1440").expect(400).await;
 }

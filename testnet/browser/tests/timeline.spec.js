@@ -23,7 +23,7 @@ async function mockLibrary(page, counts) {
   await page.route("**/api/v1/buckets/library", (route) =>
     route.fulfill({ json: { name: "library", access: "manage" } }),
   );
-  await page.route("**/api/v1/photos/months", (route) => {
+  await page.route("**/api/v1/photos/months?*", (route) => {
     const months = Object.entries(library.counts).map(([month, count]) => ({ month, count }));
     return route.fulfill({ json: { months, pending: library.pending } });
   });

@@ -21,6 +21,8 @@ use crate::common::route::routes;
 /// The default page size.
 const PAGE_DEFAULT: usize = 200;
 
+const MINUTES_PER_DAY: u16 = 24 * 60;
+
 pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
     OpenApiRouter::new().routes(routes!(list_photos)).routes(routes!(list_photo_months))
 }
@@ -32,6 +34,7 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
 #[utoipa::path(get, path = "/api/v1/photos",
     params(("bucket" = Option<String>, Query),
         ("prefix" = Option<String>, Query, description = "A folder of the bucket, ending with a slash"),
+        ("utc_offset" = Option<i16>, Query, description = "The minutes by which the viewer's clock is ahead of UTC, for files that are dated by their file time"),
         ("month" = Option<String>, Query, description = "A month such as 2024-07"),
         ("limit" = Option<usize>, Query), ("after" = Option<String>, Query)),
     responses((status = 200, body = api::PhotoList), (status = 404, body = api::Problem)))]
@@ -59,7 +62,8 @@ async fn list_photos(
 /// Counts the photos and videos of each month. It covers the same files as `GET photos`.
 #[utoipa::path(get, path = "/api/v1/photos/months",
     params(("bucket" = Option<String>, Query),
-        ("prefix" = Option<String>, Query, description = "A folder of the bucket, ending with a slash")),
+        ("prefix" = Option<String>, Query, description = "A folder of the bucket, ending with a slash"),
+        ("utc_offset" = Option<i16>, Query, description = "The minutes by which the viewer's clock is ahead of UTC, for files that are dated by their file time")),
     responses((status = 200, body = api::PhotoMonths), (status = 404, body = api::Problem)))]
 async fn list_photo_months(
     State(api): State<Arc<Api>>,
@@ -74,7 +78,7 @@ async fn list_photo_months(
     Ok(Json(api::PhotoMonths { months: months.collect(), pending: counts.pending, building }))
 }
 
-/// Selects files by the caller's rights and the parameters `bucket` and `prefix`.
+/// Selects files by the caller's rights and the parameters that both routes have.
 async fn filter_of(
     api: &Api,
     caller: Caller,
@@ -89,6 +93,10 @@ async fn filter_of(
             return Err(Failure::invalid("prefix needs a bucket, and must end with a slash"));
         }
     }
+    let utc_offset = params.parse::<i16>("utc_offset", "a number of minutes")?.unwrap_or(0);
+    if utc_offset.unsigned_abs() >= MINUTES_PER_DAY {
+        return Err(Failure::invalid("utc_offset must be less than a day"));
+    }
     let principal = match &bucket {
         Some(bucket) => {
             // A misspelt name must not look like a bucket without photos.
@@ -101,7 +109,7 @@ async fn filter_of(
     let find_visible = move |state: &dyn Source| Visible::to(state, &principal);
     let visible = api.node.meta().read(GUARDED, find_visible).await?;
     let folder = bucket.map(|bucket| Id::of(bucket.as_str(), &prefix));
-    Ok(TimelineFilter { visible, folder, month })
+    Ok(TimelineFilter { visible, folder, month, utc_offset })
 }
 
 fn photo_of(TimelineEntry { document, taken }: TimelineEntry) -> api::Photo {

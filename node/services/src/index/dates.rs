@@ -20,8 +20,8 @@ use super::removal::Removal;
 pub(super) const TAKEN: &str = "taken";
 /// Name of the field that is 1 for a pending file, and otherwise 0.
 pub(super) const IS_PENDING: &str = "date_is_pending";
-/// Name of the field with three hashes: of the id, of the CID, and the [`live_photo_key`].
-/// Older builds wrote and read only the first.
+/// Name of the field with four values: hashes of the id and of the CID, the [`live_photo_key`], and 1 if
+/// the date is in UTC. Older builds wrote and read only the first, or the first three.
 pub(super) const HASHES: &str = "id_hash";
 
 /// The largest video that counts as part of a Live Photo, which lasts about three seconds.
@@ -42,7 +42,22 @@ impl DateOrigin {
 }
 
 /// The earliest known version with some [`DateOrigin`], and its date.
-type FirstDate = (u64, Taken);
+type FirstDate = (u64, FallbackDate);
+
+/// The date of a file that has none inside.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FallbackDate {
+    pub taken: Taken,
+    /// Whether it is a file time, which a timeline shows in its viewer's zone. A date in a name is local.
+    pub is_utc: bool,
+}
+
+impl FallbackDate {
+    #[must_use]
+    pub fn of_time(time: WallTime) -> Self {
+        Self { taken: Taken::from_utc(time), is_utc: true }
+    }
+}
 
 /// What is known about the date inside a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,7 +72,7 @@ pub enum EmbeddedDate {
 pub struct MediaDate {
     pub embedded: EmbeddedDate,
     /// The date that applies unless one is found in the file.
-    pub fallback: Taken,
+    pub fallback: FallbackDate,
     /// What to record for [`Index::first_date`].
     pub first: Option<(DateOrigin, FirstDate)>,
 }
@@ -66,7 +81,7 @@ impl MediaDate {
     /// Returns the initial date of a stored document, if it is a local photo or video.
     pub(super) fn pending(document: &Document) -> Option<Self> {
         MediaKind::of(&document.key, &document.content_type, document.size)?;
-        let fallback = Taken::from_utc(WallTime::from_unix_millis(document.modified_ms));
+        let fallback = FallbackDate::of_time(WallTime::from_unix_millis(document.modified_ms));
         let date = Self { embedded: EmbeddedDate::Pending, fallback, first: None };
         document.listed.is_none().then_some(date)
     }
@@ -74,7 +89,7 @@ impl MediaDate {
     fn taken(self) -> Taken {
         match self.embedded {
             EmbeddedDate::Found(taken) => taken,
-            EmbeddedDate::Pending | EmbeddedDate::Absent => self.fallback,
+            EmbeddedDate::Pending | EmbeddedDate::Absent => self.fallback.taken,
         }
     }
 }
@@ -110,9 +125,16 @@ impl DateFields {
         doc.add_u64(self.hashes, id.stable_hash());
         doc.add_u64(self.hashes, stable_hash(cid));
         doc.add_u64(self.hashes, live_photo_key(&id, document.size, date.embedded).unwrap_or(0));
-        if let Some((origin, (version, Taken(digits)))) = date.first {
+        let is_found = matches!(date.embedded, EmbeddedDate::Found(_));
+        doc.add_u64(self.hashes, u64::from(date.fallback.is_utc && !is_found));
+        if let Some((origin, (version, FallbackDate { taken: Taken(digits), is_utc }))) = date.first
+        {
+            let zone = if is_utc { "Z" } else { "" };
             // The padding sorts the terms of an origin by version.
-            doc.add_text(self.read_content, format!("{}{version:020} {digits}", origin.prefix()));
+            doc.add_text(
+                self.read_content,
+                format!("{}{version:020} {digits}{zone}", origin.prefix()),
+            );
         }
         match date.embedded {
             EmbeddedDate::Pending => doc.add_text(self.pending_id, id.as_str()),
@@ -143,7 +165,7 @@ fn live_photo_key(id: &Id, size: u64, embedded: EmbeddedDate) -> Option<u64> {
 /// Returns a test for the photos and videos that an older build indexed.
 pub(super) fn outdated_in(segment: &SegmentReader) -> tantivy::Result<impl Fn(DocId) -> bool> {
     let hashes = segment.fast_fields().column_opt::<u64>(HASHES)?;
-    Ok(move |doc| hashes.as_ref().is_some_and(|it| it.values_for_doc(doc).count() == 1))
+    Ok(move |doc| hashes.as_ref().is_some_and(|it| matches!(it.values_for_doc(doc).count(), 1 | 3)))
 }
 
 impl Index {
@@ -155,14 +177,18 @@ impl Index {
         Ok(found?.is_some())
     }
 
-    /// Returns the first date that the last commit knows for an origin. Only versions up to `version`
+    /// Returns the first date that the last commit knows for an origin. Only versions before `version`
     /// count, so that a copy does not affect its original.
     pub fn first_date(&self, origin: DateOrigin, version: u64) -> Result<Option<FirstDate>, Fault> {
         let first = self.recorded(&origin.prefix())?.and_then(|text| {
             let (first, digits) = text.split_once(' ')?;
-            Some((first.parse::<u64>().ok()?, Taken(digits.parse().ok()?)))
+            let taken = Taken(digits.trim_end_matches('Z').parse().ok()?);
+            Some((
+                first.parse::<u64>().ok()?,
+                FallbackDate { taken, is_utc: digits.ends_with('Z') },
+            ))
         });
-        Ok(first.filter(|(first, _)| *first <= version))
+        Ok(first.filter(|(first, _)| *first < version))
     }
 
     /// Adds or replaces a photo or video, like [`Self::change`].

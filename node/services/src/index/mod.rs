@@ -36,7 +36,7 @@ pub use contents::{
     ContentChange, ContentCounts, ContentDocument, ContentIndex, Progress, Stamp, body_terms,
     snippet,
 };
-pub use dates::{DateOrigin, EmbeddedDate, MediaDate};
+pub use dates::{DateOrigin, EmbeddedDate, FallbackDate, MediaDate};
 pub use document::{Document, Id};
 pub use handle::{Index, IndexChange};
 pub use marks::marks;

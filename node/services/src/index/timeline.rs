@@ -30,6 +30,8 @@ pub struct TimelineFilter {
     /// A bucket and a folder in it. The folder is empty or ends with a slash.
     pub folder: Option<Id>,
     pub month: Option<Month>,
+    /// The minutes by which the viewer's clock is ahead of UTC.
+    pub utc_offset: i16,
 }
 
 impl TimelineFilter {
@@ -151,8 +153,10 @@ impl Index {
         filter: &TimelineFilter,
     ) -> Result<Vec<TimelineMatch>, Fault> {
         let mut files = Vec::new();
-        for_each_match(searcher, &filter.query(&self.0.fields), |file| files.push(file))
-            .map_err(|error| failed(&error))?;
+        for_each_match(searcher, &filter.query(&self.0.fields), filter.utc_offset, |file| {
+            files.push(file)
+        })
+        .map_err(|error| failed(&error))?;
         // This puts each clip directly after the still of the same name.
         files.sort_unstable_by_key(|file| (file.live_photo_key, file.position));
         files.dedup_by(|clip, still| {
@@ -171,6 +175,7 @@ impl Index {
 fn for_each_match(
     searcher: &Searcher,
     query: &dyn Query,
+    utc_offset: i16,
     mut visit: impl FnMut(TimelineMatch),
 ) -> tantivy::Result<()> {
     let weight = query.weight(EnableScoring::disabled_from_searcher(searcher))?;
@@ -187,11 +192,15 @@ fn for_each_match(
                 let version = versions.first(doc).unwrap_or(0);
                 let mut hashes = hashes.values_for_doc(doc);
                 let id_hash = hashes.next().unwrap_or(0);
+                let content_hash = hashes.next().unwrap_or(id_hash);
+                let live_photo_key = hashes.next().unwrap_or(0);
+                let is_shifted = utc_offset != 0 && hashes.next() == Some(1);
+                let taken = if is_shifted { taken.in_zone(utc_offset) } else { taken };
                 visit(TimelineMatch {
                     position: TimelinePosition { taken, version, id_hash },
                     address: DocAddress::new(ordinal, doc),
-                    content_hash: hashes.next().unwrap_or(id_hash),
-                    live_photo_key: hashes.next().unwrap_or(0),
+                    content_hash,
+                    live_photo_key,
                     is_pending: pending.first(doc) == Some(1),
                 });
             }

@@ -8,7 +8,9 @@ use protocol_federation::media::Taken;
 use super::dates::HASHES;
 use super::document::{LAYOUT, UNDATED_LAYOUT};
 use super::index_test::{document, index_of, keys, put};
-use super::{Document, EmbeddedDate, Id, Index, IndexChange, MediaDate, TimelineFilter};
+use super::{
+    Document, EmbeddedDate, FallbackDate, Id, Index, IndexChange, MediaDate, TimelineFilter,
+};
 
 const JULY: EmbeddedDate = EmbeddedDate::Found(Taken(20_240_731_235_959));
 const AUGUST: EmbeddedDate = EmbeddedDate::Found(Taken(20_240_801_000_000));
@@ -16,7 +18,7 @@ const AUGUST: EmbeddedDate = EmbeddedDate::Found(Taken(20_240_801_000_000));
 /// Indexes a photo whose CID is its key.
 fn put_photo(index: &Index, key: &str, embedded: EmbeddedDate) {
     let photo = Document { cid: key.to_owned(), ..document(key, &[]) };
-    let fallback = Taken(19_700_101_000_000);
+    let fallback = FallbackDate { taken: Taken(19_700_101_000_000), is_utc: true };
     index.put_media(&photo, MediaDate { embedded, fallback, first: None }).unwrap();
 }
 

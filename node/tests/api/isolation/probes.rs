@@ -74,6 +74,7 @@ fn values(route: &str, name: &str) -> Vec<&'static str> {
         | "tag"
         | "ttl_ms"
         | "type"
+        | "utc_offset"
         | "wait_ms"
         | "If-Modified-Since"
         | "If-Unmodified-Since"

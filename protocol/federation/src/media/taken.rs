@@ -37,6 +37,17 @@ impl Taken {
         parse_date(&format!("{self}Z"))
     }
 
+    /// Returns what a clock shows at this UTC date, if it is this many minutes ahead of UTC.
+    #[must_use]
+    pub fn in_zone(self, offset_minutes: i16) -> Self {
+        let shift = |time: WallTime| {
+            time.as_unix_millis().checked_add_signed(i64::from(offset_minutes) * 60_000)
+        };
+        self.as_utc()
+            .and_then(shift)
+            .map_or(self, |millis| Self::from_utc(WallTime::from_unix_millis(millis)))
+    }
+
     /// Returns the midnight at which this day starts.
     #[must_use]
     pub const fn day(self) -> Self {

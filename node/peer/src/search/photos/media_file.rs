@@ -1,7 +1,7 @@
 //! Decides whether an object has a date taken, and which date applies if its content has none.
 
 use node_parsers::media::date_in_name;
-use node_services::index::{DateOrigin, Document, EmbeddedDate, Index, MediaDate};
+use node_services::index::{DateOrigin, Document, EmbeddedDate, FallbackDate, Index, MediaDate};
 use protocol_api::dav::Properties;
 use protocol_base::{Cid, Fault, WallTime};
 use protocol_federation::media::{MediaKind, Taken};
@@ -43,20 +43,21 @@ impl MediaFile {
         document: &Document,
         embedded: EmbeddedDate,
     ) -> Result<MediaDate, Fault> {
-        if let EmbeddedDate::Found(fallback) = embedded {
+        if let EmbeddedDate::Found(taken) = embedded {
+            let fallback = FallbackDate { taken, is_utc: false };
             return Ok(MediaDate { embedded, fallback, first: None });
         }
         let written = WallTime::from_unix_millis(document.modified_ms);
         let first = index.first_date(self.origin, document.version)?;
-        let file_time = Taken::from_utc(self.origin.modified.unwrap_or(written));
-        let unnamed = first.map_or(file_time, |(_, taken)| taken);
+        let file_time = FallbackDate::of_time(self.origin.modified.unwrap_or(written));
+        let unnamed = first.map_or(file_time, |(_, date)| date);
         let written = Taken::from_utc(written);
         let fallback = date_in_name(&document.key)
             // A date after the upload is some other number.
             .filter(|named| *named < written || named.is_near(written))
             // A file time on the named day is more precise than a name without a time.
-            .filter(|named| *named != unnamed.day())
-            .unwrap_or(unnamed);
+            .filter(|named| *named != unnamed.taken.day())
+            .map_or(unnamed, |taken| FallbackDate { taken, is_utc: false });
         let first = first.unwrap_or((document.version, fallback));
         Ok(MediaDate { embedded, fallback, first: Some((self.origin, first)) })
     }
