@@ -60,7 +60,7 @@ pub(super) async fn serve(call: Call) -> Result<Response> {
             let usage = if is_move { MemberUse::Move } else { MemberUse::Read };
             locks.extend(members::check(&call, &source, usage, Some(&target)).await?);
             let to = members::folder_of(&target)?;
-            let merge = if replaced_folder.is_some() { Merge::Overwrite } else { Merge::Never };
+            let merge = if replaced.is_some() { Merge::Overwrite } else { Merge::Never };
             let action = match is_move {
                 true => FolderAction::Move { to, merge },
                 false => FolderAction::Copy { to, merge, tags: None, content_type: None },

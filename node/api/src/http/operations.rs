@@ -126,11 +126,10 @@ async fn request_of(
             (folder, FolderAction::Purge, None, deletion)
         }
         OperationRequest::Undo { id } => {
-            let undo = find(api, caller, id_of(&id, "an operation")?).await?.undo();
-            let refused = |reason| {
-                Fault::new(Kind::Conflict, format!("cannot undo operation {id}: {reason}"))
-            };
-            return Ok(undo.map_err(refused)?);
+            let operation = find(api, caller, id_of(&id, "an operation")?).await?;
+            let read = move |state: &dyn Source| record::undo(state, &operation);
+            let undo = api.node.meta().read(Freshness::Local, read).await?;
+            return Ok(undo.map_err(|reason| Fault::new(Kind::Conflict, reason))?);
         }
     };
     Ok(FolderRequest {
@@ -218,7 +217,7 @@ fn document(
     remarks: &[Remark],
     files: &[HandledFile],
 ) -> Result<api::FolderOperation, SourceError> {
-    let mut document = summary(operation);
+    let mut document = summary(state, operation)?;
     for remark in remarks {
         match remark {
             Remark::Refused(key, refusal) => {
@@ -250,7 +249,10 @@ fn problem(refusal: &Refusal) -> api::Problem {
     api::Problem::from(&Fault::from(refusal.clone()))
 }
 
-fn summary(operation: &FolderOperation) -> api::FolderOperation {
+fn summary(
+    source: &dyn Source,
+    operation: &FolderOperation,
+) -> Result<api::FolderOperation, SourceError> {
     let name = |folder: &Folder| api::FolderName {
         bucket: folder.bucket.to_string(),
         prefix: folder.prefix.clone(),
@@ -262,7 +264,7 @@ fn summary(operation: &FolderOperation) -> api::FolderOperation {
         Some(Ending::Stopped) => (OperationState::Stopped, None),
         Some(Ending::Failed(refusal)) => (OperationState::Failed, Some(problem(refusal))),
     };
-    api::FolderOperation {
+    Ok(api::FolderOperation {
         id: Some(operation.id.to_string()),
         op: request.action.to_string(),
         folder: name(&request.folder),
@@ -277,10 +279,10 @@ fn summary(operation: &FolderOperation) -> api::FolderOperation {
         refused_count: counts.refused,
         refused: Vec::new(),
         notices: Vec::new(),
-        can_undo: operation.undo().is_ok(),
+        can_undo: record::undo(source, operation)?.is_ok(),
         files: Vec::new(),
         next: None,
-    }
+    })
 }
 
 /// Reports the progress or the result of one of the caller's operations.
@@ -334,7 +336,7 @@ async fn list(
         let mut operations = Vec::new();
         for operation in &found {
             if is_own(state, &caller, operation)? {
-                operations.push(summary(operation));
+                operations.push(summary(state, operation)?);
             } else if let FolderAction::Move { to, .. } = &operation.request.action
                 && let Some(rights) = listing_rights(state, &caller, &operation.request.folder)?
                 && listing_rights(state, &caller, to)?.is_some()
@@ -344,7 +346,7 @@ async fn list(
                 operations.push(api::FolderOperation {
                     error: None,
                     can_undo: false,
-                    ..summary(operation)
+                    ..summary(state, operation)?
                 });
             }
         }

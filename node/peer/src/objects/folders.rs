@@ -185,7 +185,7 @@ async fn survey<E: Env>(meta: &Meta<E>, call: &Arc<FolderCall>) -> Result<u64, F
     let detail = match &call.request {
         _ if is_allowed => return Ok(count),
         FolderRequest { written_by: Some(_), .. } => {
-            "none of that operation's files is still there"
+            "every file of that operation has been changed or moved since"
         }
         request if request.is_in_trash() => "the trash holds nothing there",
         FolderRequest { .. } => "no object has this prefix",

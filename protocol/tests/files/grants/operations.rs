@@ -6,6 +6,7 @@ use protocol_metadata::metadata::accounts::credential::{NewCredential, Secret};
 use protocol_metadata::metadata::folders::plan::Planner;
 use protocol_metadata::metadata::folders::record::{self, Ending, FolderOperation, Remark};
 use protocol_metadata::metadata::folders::{Folder, FolderAction, FolderOp, FolderRequest, Merge};
+use protocol_metadata::metadata::s3::Versioning;
 use protocol_metadata::metadata::share::Scope;
 use protocol_metadata::metadata::trash::{self, Point};
 use protocol_metadata::metadata::{Access, Actor, Label, Op, query};
@@ -100,6 +101,42 @@ fn a_merge_ends_shares_and_its_undo_takes_only_its_own_files() {
     drive.script("put b/2 edited; put a/3 new");
     drive.undo(id);
     assert_eq!(drive.keys(), "a/1 a/3 b/0 b/2 b/3");
+}
+
+#[test]
+fn an_undo_leaves_the_destination_that_existed_and_its_shares() {
+    for (script, left) in [("put team/", "own/1 team/"), ("put team/0 x", "own/1")] {
+        let mut drive = bucket_with(&format!("put own/; put own/1 x; {script}"));
+        drive.run(give("team/", "ann", Access::Write));
+        let link = drive.share(Scope::Folder("team/".into()));
+        drive.script("rm team/0");
+        let id = drive.begin("own/", move_to("team/", Merge::Never));
+        drive.undo(id);
+        assert!(drive.keys().ends_with(left), "{}", drive.keys());
+        assert!(!drive.shared().contains("own/") && drive.destination(link) != "own/");
+    }
+}
+
+#[test]
+fn a_folder_does_not_take_the_name_of_a_file() {
+    let mut drive = bucket_with("put a/1 x; put b/report x");
+    for to in ["b/report/", "b/report/new/"] {
+        assert!(drive.refusal_of("a/", move_to(to, Merge::Never)).contains("\"b/report\""));
+    }
+}
+
+#[test]
+fn an_undo_that_needs_a_trash_is_refused_without_one() {
+    let mut drive = Drive::new(Versioning::Unversioned);
+    drive.script("put a/1 x");
+    let (to, merge) = (folder("b/"), Merge::Never);
+    for action in
+        [FolderAction::Copy { to, merge, tags: None, content_type: None }, FolderAction::Delete]
+    {
+        let id = drive.begin("a/", action);
+        let operation = drive.finish(id);
+        assert!(record::undo(&drive.cluster.state, &operation).unwrap().is_err());
+    }
 }
 
 #[test]

@@ -151,7 +151,7 @@ pub enum FolderRefusal {
     NameTooLong(String),
     #[error("a file and a folder would have the same name; rename or delete {0:?} first")]
     Clash(String),
-    #[error("another operation is changing this folder; wait until it has ended")]
+    #[error("another operation is using this folder; try again when it has ended")]
     Overlap,
     #[error(
         "too many folder operations are running ({USER_FOLDER_OPERATIONS_MAX} for each user, and \

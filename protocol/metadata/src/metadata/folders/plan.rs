@@ -51,6 +51,8 @@ pub struct PlannedFile {
     pub command: Result<Op, FolderRefusal>,
     /// Whether the command replaces a file at the destination.
     pub replaces: bool,
+    /// False for a marker that takes the place of another, whose folder an undo must leave.
+    pub is_undoable: bool,
 }
 
 /// The result of examining a bounded number of keys.
@@ -106,6 +108,14 @@ impl Planner<'_> {
         let is_deleted = merge == Merge::Overwrite && from.prefix.starts_with(&to.prefix);
         if to.bucket == from.bucket && (is_inside || is_deleted) {
             return Ok(Err(FolderRefusal::IntoItself.into()));
+        }
+        // An overwrite replaces the file that has the folder's name.
+        for (end, _) in to.prefix.rmatch_indices('/').filter(|_| merge != Merge::Overwrite) {
+            if sharing::exists(self.source, &to.bucket, &to.prefix[..=end])? {
+                break;
+            } else if end > 0 && sharing::exists(self.source, &to.bucket, &to.prefix[..end])? {
+                return Ok(Err(FolderRefusal::Clash(to.prefix[..end].to_owned()).into()));
+            }
         }
         let objects = keys::objects(&to.bucket).text(&to.prefix).end();
         let after_marker = keys::next(objects.clone());
@@ -233,7 +243,7 @@ impl Planner<'_> {
                 }
             }
         };
-        Ok(Some(PlannedFile { key, command, replaces: false }))
+        Ok(Some(PlannedFile { key, command, replaces: false, is_undoable: true }))
     }
 
     fn shows(&self, name: &ObjectName, version: &ObjectVersion) -> Result<bool, SourceError> {
@@ -278,10 +288,11 @@ impl Planner<'_> {
         let Some((folder, merge)) = request.destination() else { return Ok(None) };
         let is_move = matches!(request.action, FolderAction::Move { .. });
         let key = from.key.clone();
-        let planned =
-            |command, replaces| Ok(Some(PlannedFile { key: key.clone(), command, replaces }));
+        let planned = |command| {
+            Ok(Some(PlannedFile { key: key.clone(), command, replaces: false, is_undoable: true }))
+        };
         if folder.prefix.len() + key.as_str().len() - request.folder.prefix.len() > KEY_BYTES_MAX {
-            return planned(Err(FolderRefusal::NameTooLong(key.to_string())), false);
+            return planned(Err(FolderRefusal::NameTooLong(key.to_string())));
         }
         let to = request.new_name(&key);
         let taken = to.as_ref().map(|to| query::object(self.source, &to.bucket, &to.key));
@@ -292,8 +303,8 @@ impl Planner<'_> {
         let replaces = taken.as_ref().is_some_and(|it| !is_marker || it.size() > 0);
         let to = match to {
             Some(to) if replaces || !is_newer => to,
-            _ if !is_marker => return planned(Err(FolderRefusal::Taken), false),
-            _ if is_move => return planned(self.plan_deletion(from, current)?, false),
+            _ if !is_marker => return planned(Err(FolderRefusal::Taken)),
+            _ if is_move => return planned(self.plan_deletion(from, current)?),
             _ => return Ok(None),
         };
         let refusal = if request.folder.contains(&to) && request.written_by.is_none() {
@@ -310,7 +321,7 @@ impl Planner<'_> {
                 .then_some(FolderRefusal::Locked)
         };
         if let Some(refusal) = refusal {
-            return planned(Err(refusal), false);
+            return planned(Err(refusal));
         }
         let is_version = |it: &ObjectVersion| Precondition::is(Tag::Version(it.version));
         let from_precondition = is_version(current);
@@ -329,7 +340,8 @@ impl Planner<'_> {
         } else {
             Op::Move { from, to, from_precondition, to_precondition }
         };
-        planned(Ok(command), replaces)
+        let is_undoable = taken.is_none() || replaces;
+        Ok(Some(PlannedFile { key, command: Ok(command), replaces, is_undoable }))
     }
 
     /// Returns why a file would split a folder in two, so that the operation must not begin.

@@ -17,6 +17,7 @@ use crate::metadata::name::ObjectKey;
 use crate::metadata::outcome::Outcome;
 use crate::metadata::policy::RequestContext;
 use crate::metadata::refusal::Refusal;
+use crate::metadata::s3::{self, Versioning};
 use crate::metadata::source::{Source, SourceError};
 use crate::metadata::trash::TrashOp;
 use crate::metadata::{keys, table};
@@ -82,7 +83,7 @@ pub struct HandledFile {
     pub operation: u64,
     /// Its key before the operation.
     pub key: ObjectKey,
-    /// The version or delete marker that was written, restored or purged.
+    /// The version or delete marker that was written, restored or purged. `None` if an undo leaves it.
     pub version: Option<u64>,
 }
 
@@ -130,7 +131,9 @@ impl FolderOperation {
             _ if self.ending().is_none() => return Err("it is still running"),
             // A replaced file shares its history with the newcomer, so only a restore can part them.
             _ if self.counts.replaced > 0 => {
-                return Err("it replaced files; undo its row in the folder's activity instead");
+                return Err(
+                    "it replaced files, which are now earlier versions of their replacements",
+                );
             }
             FolderAction::Move { to, .. } => FolderRequest::new(
                 to.clone(),
@@ -146,6 +149,21 @@ impl FolderOperation {
         };
         Ok(FolderRequest { written_by: Some(self.id), ..undo })
     }
+}
+
+/// Like [`FolderOperation::undo`], but also refuses one that needs a trash which its bucket lacks.
+pub fn undo(
+    source: &dyn Source,
+    operation: &FolderOperation,
+) -> Result<Result<FolderRequest, &'static str>, SourceError> {
+    let Ok(undo) = operation.undo() else { return Ok(operation.undo()) };
+    let mode = s3::query::config(source, &undo.folder.bucket)?.versioning;
+    let has_trash = matches!(mode, Versioning::Native | Versioning::Enabled);
+    Ok(if has_trash || undo.destination().is_some() {
+        Ok(undo)
+    } else {
+        Err("its bucket keeps no deleted files")
+    })
 }
 
 impl fmt::Display for FolderAction {
@@ -227,7 +245,8 @@ pub fn newest(source: &dyn Source, after: u64) -> Result<Vec<FolderOperation>, S
 
 /// Returns the id of the operation that wrote a version or delete marker.
 pub fn writer_of(source: &dyn Source, version: u64) -> Result<Option<u64>, SourceError> {
-    Ok(table::get::<HandledFile>(source, &rows::handled(version))?.map(|it| it.operation))
+    let step = table::get::<HandledFile>(source, &rows::handled(version))?;
+    Ok(step.filter(|it| it.version == Some(version)).map(|it| it.operation))
 }
 
 /// Returns an operation's remarks, in order.

@@ -214,7 +214,7 @@ impl Step<'_> {
         let Some(file) = file else { return Ok(next) };
         let count = u64::from(!file.is_marker());
         let is_leftover = matches!(operation.stage, Stage::Leftovers(_));
-        let PlannedFile { key, command, replaces } = file;
+        let PlannedFile { key, command, replaces, is_undoable } = file;
         let bucket = &request.folder.bucket;
         let (result, at_stake) = match command {
             // The files that have just arrived are among these.
@@ -240,7 +240,8 @@ impl Step<'_> {
         };
         operation.counts.done += count;
         operation.counts.replaced += u64::from(replaces);
-        let handled = HandledFile { operation: operation.id, key, version };
+        let handled =
+            HandledFile { operation: operation.id, key, version: version.filter(|_| is_undoable) };
         self.add_record(bucket, rows::handled(self.index), &handled)?;
         let ended = sharing::ended(&self.draft, bucket, at_stake)?;
         self.remark(operation, &Vec::from_iter(ended.into_iter().map(Remark::Sharing)))?;
@@ -262,6 +263,15 @@ impl Step<'_> {
         Ok(!sharing::exists(&self.draft, bucket, prefix)?)
     }
 
+    /// Returns whether a link or grant at `key` is the operation's to move. An undo takes back only those
+    /// that the undone move brought, because the others belong to a folder that was there before.
+    fn may_take(&self, operation: &FolderOperation, id: u64, key: &str) -> Result<bool, Stop> {
+        let Some(undone) = operation.request.written_by else { return Ok(true) };
+        let Some(undone) = record::operation(&self.draft, undone)? else { return Ok(false) };
+        let former = sharing::former_key(&self.draft, id, (undone.started, undone.id))?;
+        Ok(former.is_some() && former == new_key(operation, key))
+    }
+
     /// Takes the next link along, and says so if it ends or stays.
     fn move_link(
         &mut self,
@@ -277,7 +287,10 @@ impl Step<'_> {
         };
         if let Some(before) = Shared::of_link(&self.draft, link)? {
             let (id, from) = (link.id, before.key.clone());
-            if from.ends_with('/') && self.is_vacated(operation)? {
+            if from.ends_with('/')
+                && self.is_vacated(operation)?
+                && self.may_take(operation, id, &from)?
+            {
                 let to = new_key(operation, &from);
                 // The user may have no right to move a link of a subfolder, which then stays.
                 drop(self.run_part(Op::Share(ShareOp::Follow { id, from, to }))?);
@@ -311,7 +324,11 @@ impl Step<'_> {
         let key = format!("{prefix}{relative}");
         let ids = table::value::<SharedPath>(&row, &value)?.ids;
         let before = path_grant::query::load(&self.draft, &ids)?;
-        if let Some(grant) = before.first().filter(|_| key.ends_with('/') && is_vacated) {
+        let mut follows = key.ends_with('/') && is_vacated;
+        for grant in &before {
+            follows = follows && self.may_take(operation, grant.id, &key)?;
+        }
+        if let Some(grant) = before.first().filter(|_| follows) {
             let (from, to) = (grant.key.clone(), new_key(operation, &key));
             drop(self.run_part(PathGrantOp::Follow { bucket, from, to }.into())?);
         }
