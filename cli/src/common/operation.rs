@@ -17,6 +17,9 @@ use super::suggest;
 /// The exit status after Ctrl-C, as in shells.
 pub(crate) const INTERRUPTED: u8 = 130;
 
+/// The refused files that a terminal shows. A pipe gets all that the cluster names.
+const REFUSALS_SHOWN: usize = 10;
+
 static IS_RUNNING: AtomicBool = AtomicBool::new(false);
 static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
@@ -40,24 +43,26 @@ pub(crate) async fn run(
     IS_RUNNING.store(true, Ordering::Relaxed);
     let progress = Progress::of_files(what);
     let follow = async {
-        let mut report: FolderOperation = begin_request(body, what).send(endpoints).await?;
+        let may_continue = |fault: Fault| {
+            let command = suggest::command(&["operation", "ls"]);
+            let hint = format!("the cluster may be finishing it, as `{command}` shows");
+            if fault.kind == Kind::Unavailable {
+                Fault { detail: format!("{}; {hint}", fault.detail), ..fault }
+            } else {
+                fault
+            }
+        };
+        let mut report: FolderOperation =
+            begin_request(body, what).send(endpoints).await.map_err(may_continue)?;
         loop {
             progress.set(report.done + report.refused_count, report.total);
             report.files.drain(..).for_each(&mut each);
             let Some(request) = progress_request(&report, what) else { return Ok(report) };
             let id = report.id.take().unwrap_or_default();
-            let continues = |fault: Fault| {
-                let command = suggest::command(&["operation", "ls"]);
-                let detail = format!(
-                    "{}; the cluster continues with it, as `{command}` shows",
-                    fault.detail
-                );
-                Fault { detail, ..fault }
-            };
             if IS_INTERRUPTED.load(Ordering::Relaxed) && report.state == OperationState::Running {
-                stop(endpoints, &id).await.map_err(continues)?;
+                stop(endpoints, &id).await.map_err(may_continue)?;
             }
-            report = request.send(endpoints).await.map_err(continues)?;
+            report = request.send(endpoints).await.map_err(may_continue)?;
         }
     };
     let result = Box::pin(follow).await;
@@ -73,7 +78,9 @@ pub(crate) fn conclude(report: &FolderOperation, what: &str) -> Result<(), Failu
         ..fault
     };
     let verb = what.split(' ').next().unwrap_or_default();
-    let mut faults = Vec::from_iter(report.refused.iter().map(|file| {
+    let named =
+        if output::is_terminal() { REFUSALS_SHOWN } else { usize::MAX }.min(report.refused.len());
+    let mut faults = Vec::from_iter(report.refused.iter().take(named).map(|file| {
         in_context(
             &format!("{verb} {}/{}", report.folder.bucket, file.key),
             file.error.clone().into(),
@@ -89,7 +96,7 @@ pub(crate) fn conclude(report: &FolderOperation, what: &str) -> Result<(), Failu
         faults.push(in_context(what, Fault::new(Kind::Conflict, done)));
     }
     faults.iter().for_each(output::fault);
-    if let unnamed @ 1.. = report.refused_count.saturating_sub(report.refused.len() as u64) {
+    if let unnamed @ 1.. = report.refused_count.saturating_sub(named as u64) {
         output::warning(&format!(
             "the cluster also refused {}",
             human::count(unnamed, "other file")

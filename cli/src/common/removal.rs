@@ -104,7 +104,8 @@ pub(crate) async fn remove_all(
     may_be_missing: bool,
     report: &mut Removals,
 ) -> Result<(), Failure> {
-    let (what, mut printed) = (format!("remove {location}"), Ok(()));
+    let place = if matches!(body, OperationRequest::Purge { .. }) { " from the trash" } else { "" };
+    let (what, mut printed) = (format!("remove {location}{place}"), Ok(()));
     let add = |file: OperationFile| {
         let added = report.add(RemovedRow::of(&location.bucket, file.key, file.version));
         printed = std::mem::replace(&mut printed, Ok(())).and(added);

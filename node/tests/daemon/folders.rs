@@ -90,6 +90,14 @@ fn an_operation_is_recorded_in_the_trash_and_can_be_undone() {
         home.run(&format!("operation undo {}", id.as_str().unwrap())).contains("finished, 2 files")
     );
     assert_eq!(keys(&home), "p/a p/b");
+    home.run("rm -r ops/p");
+    assert!(home.run("restore ops/p").contains("1 file from earlier deletions"));
+    assert_eq!(keys(&home), "p/a p/b");
+    home.run("mv -r ops/p ops/q");
+    home.put("ops/q/a", "edited");
+    let id = json(&home, "operation ls")[0]["id"].clone();
+    home.fails(&format!("operation undo {}", id.as_str().unwrap()), 4, "left out 1 file");
+    assert_eq!(keys(&home), "p/b q/a");
     home.fails("operation stop 1", 3, "there is no operation 1");
 }
 

@@ -6,6 +6,7 @@ use cli_client::endpoint::Endpoints;
 use cli_client::operations::stop;
 use cli_client::request::ApiRequest;
 use protocol_api::{FolderName, FolderOperation, OperationList, OperationRequest, OperationState};
+use protocol_base::{Fault, Kind};
 
 use crate::args::shortcut::OperationCommand;
 use crate::common::operation;
@@ -24,8 +25,17 @@ pub(crate) async fn run(
         OperationCommand::Undo { id } => {
             let (body, what) =
                 (OperationRequest::Undo { id: id.to_string() }, format!("undo operation {id}"));
+            let undone: FolderOperation =
+                ApiRequest::get(format!("operations/{id}"), &what).send(endpoints).await?;
             let report = operation::run(endpoints, &body, &what, drop).await?;
-            let status = operation::conclude(&report, &what);
+            let mut status = operation::conclude(&report, &what);
+            if let changed @ 1.. = undone.done.saturating_sub(report.total) {
+                let files = human::count(changed, "file");
+                let detail = format!(
+                    "the undo has left out {files}, which someone has changed or moved since"
+                );
+                status = status.and(Err(Fault::new(Kind::Conflict, detail).into()));
+            }
             (report, status)
         }
     };
@@ -46,7 +56,14 @@ async fn list(endpoints: &Endpoints, json: bool) -> Result<(), Failure> {
         let id = it.id.clone().unwrap_or_default();
         [id, output::time_text(&it.started), state(it).to_owned(), progress(it), subject(it)]
     }));
-    output::table(["ID", "STARTED", "STATE", "DONE", "OPERATION"], &rows)
+    output::table(["ID", "STARTED", "STATE", "DONE", "OPERATION"], &rows)?;
+    if let older @ 1.. = operations.len() - rows.len() {
+        output::warning(&format!(
+            "--json also lists {}",
+            human::count(older as u64, "older operation")
+        ));
+    }
+    Ok(())
 }
 
 fn subject(report: &FolderOperation) -> String {

@@ -19,7 +19,6 @@ use cli_base::output;
 use cli_base::target::{BucketPrefix, Name, segment};
 use cli_client::endpoint::Endpoints;
 use cli_client::moves::restore_shares;
-use cli_client::operations::folder_name;
 use cli_client::request::ApiRequest;
 use cli_transfer::report::Report;
 use protocol_api::{ObjectOp, OperationFile, OperationRequest, RestoreCheck, RestoreForecast};
@@ -63,13 +62,13 @@ pub(crate) async fn run(paths: &Resolver<'_>, args: &Restore, json: bool) -> Res
     let report = Report::new(true);
     let target = &if args.undo.is_some() { target.to_folder() } else { target.clone() };
     let planner = Planner { endpoints, target, args, report: &report };
-    let (mut restores_folder, mut folder_status) = (false, Ok(()));
+    let (mut folder_request, mut folder_status) = (None, Ok(()));
     let changes = match (&args.at, args.undo) {
         (Some(at), _) => Box::pin(planner.to_time(at, &mut summary)).await?,
         (None, Some(id)) => Box::pin(planner.undo(id, &mut summary)).await?,
         (None, None) => {
             let versions;
-            (versions, restores_folder) =
+            (versions, folder_request) =
                 Box::pin(selection::from_trash(endpoints, target, args, &report)).await?;
             Changes::from_trash(versions)
         }
@@ -80,8 +79,8 @@ pub(crate) async fn run(paths: &Resolver<'_>, args: &Restore, json: bool) -> Res
     let mut runner = Runner { endpoints, target, args, json, report, totals };
     let mode = RestoreMode { dry_run: args.dry_run, force: args.force };
     summary.result = procedure::restore(&runner, changes, mode).await?;
-    if restores_folder {
-        folder_status = Box::pin(runner.restore_folder(&mut summary.result)).await?;
+    if let Some(body) = &folder_request {
+        folder_status = Box::pin(runner.restore_folder(body, &mut summary.result)).await?;
     }
     drop(runner.totals.take());
     if let Some(at) = summary.at.as_ref().filter(|_| !args.dry_run) {
@@ -152,17 +151,16 @@ impl Runner<'_> {
     /// Has the cluster bring back the deleted files of the target folder, and returns the status of that.
     async fn restore_folder(
         &self,
+        body: &OperationRequest,
         result: &mut RestoreResult,
     ) -> Result<Result<(), Failure>, Fault> {
         let (what, has_file) =
             (format!("restore {}", self.target), *result != RestoreResult::default());
-        let (folder, force) = (folder_name(self.target), self.args.force);
-        let body = OperationRequest::Restore { folder, deletion: None, force };
         let note = |file: OperationFile| {
             self.show(&file.key, false);
             result.restored.push(file.key);
         };
-        let mut report = match operation::run(self.endpoints, &body, &what, note).await {
+        let mut report = match operation::run(self.endpoints, body, &what, note).await {
             Err(fault) if fault.kind == Kind::NotFound && has_file => return Ok(Ok(())),
             Err(fault) if fault.kind == Kind::NotFound => {
                 return Err(selection::not_in_trash(self.target));

@@ -2,14 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use cli_base::output;
 use cli_base::target::{BucketPrefix, Name};
+use cli_base::{human, output};
 use cli_client::endpoint::Endpoints;
 use cli_client::metadata::read_bucket;
+use cli_client::operations::folder_name;
 use cli_client::request::ApiRequest;
 use cli_transfer::remote::Folder;
 use cli_transfer::report::Report;
-use protocol_api::{TrashEntry, Versions};
+use protocol_api::{OperationRequest, TrashEntry, Versions};
 use protocol_base::{Fault, Kind};
 
 use crate::args::Restore;
@@ -19,16 +20,17 @@ use crate::paths::presence::{self, Presence};
 const NOT_IN_TRASH: &str = "the trash holds nothing there; in a bucket that keeps versions, --at \
                             TIME also undoes renames and overwrites";
 
-/// Returns the version to bring back for each key, and whether the cluster is to restore the folder of
+/// Returns the version to bring back for each key, and the request for the folder of
 /// the target's name. A dry run lists that folder's files instead, and reports those that would gain readers.
 ///
-/// Without `-r`, a folder is restored only if all of it was deleted and it would stay private.
+/// Without `-r`, a folder is restored only if all of it was deleted and it would stay private. If an
+/// operation deleted it, only that operation's files return.
 pub(super) async fn from_trash(
     endpoints: &Endpoints,
     target: &BucketPrefix,
     args: &Restore,
     report: &Report,
-) -> Result<(BTreeMap<String, String>, bool), Fault> {
+) -> Result<(BTreeMap<String, String>, Option<OperationRequest>), Fault> {
     let recursive = &args.recursive;
     let fault = |kind, reason: &str| Fault::new(kind, format!("cannot restore {target}: {reason}"));
     let needs_recursive = |reason: &str| {
@@ -50,8 +52,21 @@ pub(super) async fn from_trash(
             Presence::Nothing => {}
         }
     }
-    if is_folder && args.dry_run {
-        (entries, is_folder) = (trash::entries(endpoints, target, true).await?, false);
+    let mut deletion = None;
+    if is_folder && (args.dry_run || !recursive) {
+        let mut all = trash::entries(endpoints, target, true).await?;
+        let newest = all.iter().max_by_key(|it| it.marker.parse::<u64>().ok());
+        deletion = newest.and_then(|it| it.deletion.clone()).filter(|_| !recursive);
+        let earlier = all.extract_if(.., |it| deletion.is_some() && it.deletion != deletion);
+        if let count @ 1.. = earlier.filter(|it| !it.key.ends_with('/')).count() {
+            let files = human::count(count as u64, "file");
+            output::warning(&format!(
+                "the trash keeps {files} from earlier deletions, which -r restores too"
+            ));
+        }
+        if args.dry_run {
+            (entries, is_folder) = (all, false);
+        }
     }
     let withheld: Vec<_> = entries.extract_if(.., |it| is_withheld(target, args, it)).collect();
     withheld.iter().for_each(|entry| report.fail(withheld_fault(target, &entry.key)));
@@ -65,7 +80,8 @@ pub(super) async fn from_trash(
     if versions.is_empty() && withheld.is_empty() && !is_folder {
         Err(not_in_trash(target))
     } else {
-        Ok((versions, is_folder))
+        let (folder, force) = (folder_name(target), args.force);
+        Ok((versions, is_folder.then_some(OperationRequest::Restore { folder, deletion, force })))
     }
 }
 
