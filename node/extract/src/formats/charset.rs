@@ -14,7 +14,7 @@ const SAMPLE_BYTES: usize = 16 << 10;
 /// `is_whole` is false if more bytes follow, so that these may end inside a character.
 #[must_use]
 pub fn detect(bytes: &[u8], is_whole: bool) -> &'static Encoding {
-    let sample = prefix(bytes, Encoding::iso_2022_jp_ascii_valid_up_to(bytes) + SAMPLE_BYTES);
+    let sample = prefix(bytes, Encoding::ascii_valid_up_to(bytes) + SAMPLE_BYTES);
     let mut detector = EncodingDetector::new(Iso2022JpDetection::Allow);
     detector.feed(sample, is_whole && sample.len() == bytes.len());
     detector.guess(None, Utf8Detection::Allow)

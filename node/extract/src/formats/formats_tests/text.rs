@@ -29,6 +29,13 @@ fn text_is_read_in_the_encodings_that_people_save() {
 }
 
 #[test]
+fn a_colour_code_does_not_hide_the_encoding_of_a_log() {
+    let log =
+        format!("\x1b[1m{}Die Gebühren für größere Schiffe ändern sich.", "started\n".repeat(3000));
+    assert!(body(WINDOWS_1252.encode(&log).0).ends_with("ändern sich."));
+}
+
+#[test]
 fn text_that_resembles_another_format_loses_nothing() {
     for text in [
         "From: Ann\nTo: Bob\nRoom: attic\n\nBring the keys.",
