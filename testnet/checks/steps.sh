@@ -23,7 +23,7 @@ computing_steps=(
 # These steps may have to compile every dependency, so they have the longest deadline.
 compiling_steps=(build releases clippy sha_lanes rustdoc deny fuzz)
 # These steps need an idle machine, so they run last.
-lone_steps=(more_scenarios:backlog experiments hundred)
+lone_steps=(process_tests:parsers more_scenarios:backlog experiments hundred)
 
 # Replication, work stealing and federation.
 basic_scenarios=(heal thieves catalogs)
@@ -157,9 +157,18 @@ step_tests() {
     if [ "$1" = node-tests ]; then run_rust_tests "$1" "${interface_tests[@]}"; else run_rust_tests "$1"; fi
 }
 
+# These tests wait for parsers, which a daemon runs at the lowest priority. The other lanes would starve them.
+parser_tests=(api::{best_search,content_search,thumbnails}:: daemon::{content_search,extraction,search}::)
+
 # The scenarios have unit tests of their own, which the default build leaves out.
-parts_process_tests() { echo node-tests cli-tests shoal_testnet; }
-step_process_tests() { run_rust_tests "$1" "${interface_tests[@]/#/--skip=}"; }
+parts_process_tests() { echo node-tests cli-tests shoal_testnet parsers; }
+step_process_tests() {
+    if [ "$1" = parsers ]; then
+        run_rust_tests node-tests "${parser_tests[@]}"
+    else
+        run_rust_tests "$1" "${interface_tests[@]/#/--skip=}" "${parser_tests[@]/#/--skip=}"
+    fi
+}
 
 # A test is ignored if it is long or needs another program.
 long_tests=(--ignored --skip full_only_)
