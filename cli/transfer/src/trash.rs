@@ -9,10 +9,10 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read, Write};
 use std::path::{Component, Path, PathBuf};
 
-use parking_lot::{Mutex};
 use chrono::{NaiveDateTime, Utc};
 use cli_base::platform;
 use cli_base::target::parents;
+use parking_lot::Mutex;
 use tempfile::NamedTempFile;
 use walkdir::WalkDir;
 

@@ -237,10 +237,10 @@ async fn write_body(
 
 #[cfg(test)]
 mod tests {
+    use parking_lot::Mutex;
     use std::io;
     use std::pin::Pin;
-    use std::sync::{Arc};
-    use parking_lot::{Mutex};
+    use std::sync::Arc;
     use std::task::{Context, Poll};
 
     use bytes::Bytes;

@@ -8,8 +8,8 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use parking_lot::{RwLock};
 use node_runtime::env::{MemoryBudget, Opaque};
+use parking_lot::RwLock;
 use protocol_base::{ClusterId, Fault, Kind};
 use tantivy::schema::{Field, IndexRecordOption};
 use tantivy::{

@@ -3,10 +3,9 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::sync::{Arc};
+use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::{Mutex, MutexGuard};
 use bytes::Bytes;
 use node_fakes::file::FileContent;
 use node_fakes::maps::{Maps, limit_page};
@@ -15,6 +14,7 @@ use node_runtime::env::{
     GuestProtocol, GuestRequest, Inbound, Map, MapReader, Membership, Net, NetError, NetEvent,
     Space, Volume,
 };
+use parking_lot::{Mutex, MutexGuard};
 use protocol_base::limits::OUTBOX_FRAMES_MAX;
 use protocol_base::sealing::Cipher;
 use protocol_base::wire::{Class, Frame};

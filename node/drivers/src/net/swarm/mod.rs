@@ -14,10 +14,9 @@ mod traversal;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::num::NonZeroU8;
-use std::sync::{Arc};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use parking_lot::{Mutex};
 use bytes::Bytes;
 use futures::StreamExt as _;
 use libp2p::core::Transport as _;
@@ -29,6 +28,7 @@ use node_runtime::env::LogLimiter;
 use node_runtime::env::{
     FriendPeers, Gossip, GuestProtocol, GuestRequest, Inbound, NetEvent, Reach,
 };
+use parking_lot::Mutex;
 use protocol_federation::catalog::ProviderKey;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;

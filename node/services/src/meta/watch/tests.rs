@@ -1,10 +1,10 @@
 //! Tests the watch channel's wake order, change detection and closing.
 
-use std::sync::{Arc};
+use std::sync::Arc;
 
-use parking_lot::{Mutex};
 use futures::FutureExt;
 use openraft::async_runtime::watch::WatchSender;
+use parking_lot::Mutex;
 
 use super::channel;
 
