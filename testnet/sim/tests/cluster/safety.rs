@@ -17,13 +17,16 @@ use testnet_sim::scenario::requests::{actor, new_request};
 
 use super::helpers::{on_cluster, store, wait_until};
 
-/// Runs `test` on peers that each hold every block. Neither scrub nor repair acts in the first minute.
-fn on_peers(peers: u8, test: impl AsyncFnOnce(&Arc<Cluster>)) {
+/// With this settling time, no repair begins during a test, even of a copy that is certainly missing.
+const NO_REPAIR: Duration = Duration::from_secs(3600);
+
+/// Runs `test` on peers that each hold every block. Scrub does not act, and repair waits for `settle`.
+fn on_peers(peers: u8, settle: Duration, test: impl AsyncFnOnce(&Arc<Cluster>)) {
     let layout = |plan: &mut Plan| {
         plan.replicas = ReplicaCount::new(peers).unwrap();
         plan.zones.fill(Zone::default());
         plan.scrub = ScrubSettings::default();
-        plan.heal.settle = Duration::from_secs(60);
+        plan.heal.settle = settle;
     };
     on_cluster(1, peers.into(), layout, async |cluster| {
         cluster.world.clock().sleep(Duration::from_secs(10)).await;
@@ -41,7 +44,7 @@ async fn spare_peers(cluster: &Cluster) -> u64 {
 #[test]
 #[ignore = "long"]
 fn one_copy_through_another_gateway_lowers_the_margin_until_it_is_repaired() {
-    on_peers(3, async |cluster| {
+    on_peers(3, Duration::from_secs(60), async |cluster| {
         let gateway = cluster.hosts()[1].node().unwrap();
         let body = stream::iter([Ok(Bytes::from("alone"))]);
         let options =
@@ -59,7 +62,7 @@ fn one_copy_through_another_gateway_lowers_the_margin_until_it_is_repaired() {
 
 #[test]
 fn a_peer_that_returns_without_the_files_is_no_copy() {
-    on_peers(3, async |cluster| {
+    on_peers(3, NO_REPAIR, async |cluster| {
         let hosts = cluster.hosts();
         hosts[1].crash(CrashKind::Process);
         assert_eq!(spare_peers(cluster).await, 1);
@@ -97,7 +100,7 @@ fn a_rebuild_neither_hides_nor_invents_a_copy() {
 
 #[test]
 fn new_disks_in_every_peer_are_a_loss_although_the_inventories_agree() {
-    on_peers(2, async |cluster| {
+    on_peers(2, Duration::from_secs(60), async |cluster| {
         cluster.blackout();
         for host in cluster.hosts() {
             let device = host.machine.device();
@@ -113,7 +116,7 @@ fn new_disks_in_every_peer_are_a_loss_although_the_inventories_agree() {
 
 #[test]
 fn a_loss_clears_when_the_disks_return() {
-    on_peers(2, async |cluster| {
+    on_peers(2, Duration::from_secs(60), async |cluster| {
         let hosts = cluster.hosts();
         cluster.blackout();
         for host in &hosts {
