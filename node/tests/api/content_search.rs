@@ -60,7 +60,13 @@ async fn the_setting_covers_existing_files_until_it_is_turned_off() {
         assert!(refused.text("detail").contains("--index-contents true"));
 
         set_indexed(&daemon, "box", true).await;
-        let found = wait_for_hits(&daemon, "walrus", &["a.txt"]).await;
+        // The index may outlast a short pause while the cached text does not. The first search
+        // then has the text extracted again.
+        let found = eventually("the hit has a snippet", async || {
+            let found = wait_for_hits(&daemon, "walrus", &["a.txt"]).await;
+            (!found["hits"][0]["snippet"].is_null()).then_some(found)
+        })
+        .await;
         let marks = json!([{ "start": 4, "end": 10 }]);
         let snippet = json!({ "text": "Één walrus sleeps", "marks": marks, "page": null });
         assert_eq!(found["hits"][0]["snippet"], snippet);
