@@ -203,6 +203,7 @@ fn space_is_that_of_the_blocks_disk_and_an_idle_peer_leaves_it_unchanged() {
     let flags = ["--blocks-dir", disk.path().to_str().unwrap(), "--snapshot-interval", "1s"];
     let daemon = Daemon::start(dir.path(), "true", &flags);
     put_objects(&daemon, "box");
+    let uploaded = daemon.metric("shoal_meta_applied_entries");
     let size = |path: &Path| {
         let device = rustix::fs::statvfs(path).unwrap();
         device.f_blocks * device.f_frsize
@@ -211,11 +212,16 @@ fn space_is_that_of_the_blocks_disk_and_an_idle_peer_leaves_it_unchanged() {
     assert_eq!(daemon.metric("shoal_store_capacity_bytes"), size(disk.path()) / 10 * 9);
     assert_eq!(daemon.metric("shoal_data_dir_total_bytes"), size(dir.path()));
 
-    daemon.wait_until("the rescue copy", || {
-        let out = other_disk();
-        let arguments = ["export", flags[1], "--to", out.path().to_str().unwrap()];
-        offline(dir.path(), &arguments).is_ok_and(|printed| printed.contains("Exported 3 files"))
+    // The peer is idle only once it has closed the uploads' session, which is a later change.
+    daemon.wait_until("the end of the upload session in the rescue copy", || {
+        let files = fs::read_dir(disk.path().join("rescue")).into_iter().flatten();
+        let names = files.map(|file| file.unwrap().file_name().into_string().unwrap());
+        let positions = names.filter_map(|name| name.strip_prefix("names-")?[..20].parse().ok());
+        matches!(Vec::<u64>::from_iter(positions)[..], [one, copy] if one.min(copy) > uploaded)
     });
+    let out = other_disk();
+    let printed = offline(dir.path(), &["export", flags[1], "--to", out.path().to_str().unwrap()]);
+    assert!(printed.unwrap().contains("Exported 3 files"));
     let segment = disk.path().join("segments/0000000001.segment");
     let state = || (tree(disk.path()), segment.metadata().unwrap().accessed().unwrap());
     let before = state();
