@@ -48,7 +48,7 @@ step_ruff() { "$ruff" check --no-cache --line-length 120 testnet testnet/experim
 # The other Python files are tests.
 step_mypy() {
     "$mypy" --strict --cache-dir /dev/null --follow-imports=silent --untyped-calls-exclude=machines \
-        testnet/e2e/{run.py,experiments,harness,limits,sync_bench} testnet/{experiments,manual}
+        testnet/e2e/{run.py,bench,experiments,harness,limits} testnet/{experiments,manual}
 }
 
 # Runs Prettier, ESLint and TypeScript.

@@ -30,7 +30,8 @@ SUITES = {
     "silent-socket": "limits.silent_socket",
     "text-recall": "limits.text_recall",
     "thumbnail-memory": "limits.thumbnail_memory",
-    "sync-bench": "sync_bench.speed",
+    "sync-bench": "bench.sync",
+    "folders-bench": "bench.folders",
 }
 
 if __name__ == "__main__":

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 use std::io::Write;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use clap::{Args, Subcommand};
@@ -47,11 +47,27 @@ enum Bench {
     /// CPU time and work of each Raft command in its worst case.
     Commands,
     /// Two-way sync from a laptop through a server to a desktop, compared with Syncthing. Run it in the repository's root.
-    Sync {
-        /// The options of the workload, which `-- --help` lists.
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        options: Vec<String>,
-    },
+    Sync(Workload),
+    /// Moving, copying, deleting and restoring a large folder, compared with rclone and MinIO. Run it in the repository's root.
+    Folders(Workload),
+}
+
+/// A benchmark in `testnet/e2e`. It drives the same programs as the suites there, and prints its own table.
+#[derive(Clone, Debug, Args)]
+struct Workload {
+    /// The options of the workload, which `-- --help` lists.
+    #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+    options: Vec<String>,
+}
+
+impl Workload {
+    fn run(&self, suite: &str, args: &BenchArgs, scratch: &Path) -> anyhow::Result<bool> {
+        let program = args.shoald.clone().map_or_else(std::env::current_exe, Ok)?;
+        let mut workload = std::process::Command::new("python3");
+        workload.args(["testnet/e2e/run.py", suite]).arg(program.with_file_name(""));
+        let status = workload.args(&self.options).env("TMPDIR", scratch).status();
+        Ok(status.context("cannot run python3")?.success())
+    }
 }
 
 impl BenchArgs {
@@ -61,7 +77,7 @@ impl BenchArgs {
         match &self.bench {
             Bench::Compare(options) => options.sync_ms.is_some(),
             Bench::Links { .. } => true,
-            Bench::Commands | Bench::Sync { .. } => false,
+            Bench::Commands | Bench::Sync(_) | Bench::Folders(_) => false,
         }
     }
 
@@ -99,14 +115,8 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
             let measured = raft_commands::run()?;
             (args.render(&measured, &measured.table())?, true)
         }
-        // It drives the same synced folders as the suites in `testnet/e2e`, and prints its own table.
-        Bench::Sync { options } => {
-            let program = args.shoald.clone().map_or_else(std::env::current_exe, Ok)?;
-            let mut workload = std::process::Command::new("python3");
-            workload.args(["testnet/e2e/run.py", "sync-bench"]).arg(program.with_file_name(""));
-            let status = workload.args(options).env("TMPDIR", scratch.path()).status();
-            return Ok(status.context("cannot run python3")?.success());
-        }
+        Bench::Sync(workload) => return workload.run("sync-bench", args, scratch.path()),
+        Bench::Folders(workload) => return workload.run("folders-bench", args, scratch.path()),
     };
     writeln!(out, "{}", report.trim_end())?;
     Ok(holds)

@@ -21,7 +21,7 @@ from harness.files import MIB
 from harness.processes import CLONE_NEWNET, memory_mib, run, unshare, wait_until
 from harness.suite import Suite, absolute_path
 
-from sync_bench.systems import Shoal, Syncthing, System
+from bench.sync_systems import Shoal, Syncthing, System
 
 ARRIVAL_TIMEOUT_S = 3600
 IDLE_S = 120

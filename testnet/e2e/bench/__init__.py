@@ -1,0 +1,1 @@
+"""The workloads of `testnet bench sync` and `testnet bench folders`."""

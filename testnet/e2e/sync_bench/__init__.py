@@ -1,1 +1,0 @@
-"""The workload of `testnet bench sync`."""
