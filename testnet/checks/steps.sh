@@ -10,10 +10,11 @@ full_steps=(releases upgrade deny rustdoc models fuzz ipfs install home applicat
 steps_without_binaries=(format shellcheck ruff mypy eslint alerts links clippy sha_lanes releases deny rustdoc fuzz)
 
 # These lanes run at once. Their steps mostly wait for daemons. More lanes would starve healthy peers until they appear dead.
+# Each step of --ci keeps two cores busy, so they share a lane. Side by side, the heartbeats of their peers leave little time for the tests.
 lanes=(
-    "tests process_tests long_tests surfaces findings swarm webdav davfs2 mount acme install ipfs oidc"
-    "browser api_types surfaces process_tests commands s3 scenarios more_scenarios https upgrade home friends applications"
-    "scenarios more_scenarios two_way manual s3 mount webdav davfs2 acme https findings friends swarm"
+    "tests process_tests api_types scenarios surfaces long_tests findings swarm webdav davfs2 mount acme install ipfs oidc"
+    "browser commands s3 more_scenarios https upgrade home friends applications"
+    "more_scenarios two_way manual s3 mount webdav davfs2 acme https findings friends swarm"
 )
 # These steps only compute and have no timeouts of their own. They run at the lowest priority, so that they cannot starve the others.
 computing_steps=(
