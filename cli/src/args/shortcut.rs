@@ -27,7 +27,7 @@ pub(crate) struct BackupArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TrashCommand {
-    /// List deleted files, with the time for which each is still kept
+    /// List deleted files and folders, with the time for which each is still kept
     #[command(after_help = "Example: shoal trash ls")]
     Ls {
         /// Bucket or folder [default: all of yours]

@@ -1,5 +1,7 @@
 //! Lists the trash of one folder, or all of the user's deletions.
 
+use std::collections::BTreeMap;
+
 use cli_base::failure::Failure;
 use cli_base::output::{self, JsonRows};
 use cli_base::target::BucketPrefix;
@@ -26,6 +28,8 @@ pub(crate) struct Selection {
     pub(crate) is_recursive: bool,
     /// Whether a path without a final slash also selects longer names.
     pub(crate) is_prefix: bool,
+    /// Whether a terminal shows one row for a folder that was deleted as a whole.
+    pub(crate) groups_deletions: bool,
     pub(crate) limit: Option<u64>,
     pub(crate) after: Option<String>,
 }
@@ -36,8 +40,8 @@ pub(crate) async fn at(
     selection: Selection,
     json: bool,
 ) -> Result<(), Failure> {
-    let Selection { is_recursive, is_prefix, limit, after } = selection;
-    let mut printer = Printer::new(json, false);
+    let Selection { is_recursive, is_prefix, groups_deletions, limit, after } = selection;
+    let mut printer = Printer::new(json, false, groups_deletions);
     let is_file = !is_prefix && !location.is_folder();
     let request = listing(location)
         .parameter("prefix", &location.prefix)
@@ -46,7 +50,7 @@ pub(crate) async fn at(
     let mut pages = Pages::new(endpoints, request, if is_file { Some(1) } else { limit }, after);
     while let Some(mut page) = pages.next::<TrashList>().await? {
         page.objects.retain(|entry| !is_file || entry.key == location.prefix);
-        printer.add(&location.bucket, page)?;
+        printer.add(location, page)?;
     }
     printer.finish(if is_file { Value::Null } else { pages.cursor() })?;
     if json {
@@ -75,7 +79,7 @@ async fn note_reused(endpoints: &Endpoints, place: &BucketPrefix) {
 
 /// Lists the trash of the user's buckets, and what they deleted in other places.
 pub(crate) async fn own(endpoints: &Endpoints, json: bool) -> Result<(), Failure> {
-    let (user, mut printer) = (whoami(endpoints).await?.name, Printer::new(json, true));
+    let (user, mut printer) = (whoami(endpoints).await?.name, Printer::new(json, true, true));
     let places = writable_places(endpoints, &user).await?;
     for (place, is_own) in &places {
         let request = listing(place).parameter("prefix", &place.prefix);
@@ -84,7 +88,7 @@ pub(crate) async fn own(endpoints: &Endpoints, json: bool) -> Result<(), Failure
             match pages.next::<TrashList>().await {
                 Ok(Some(mut page)) => {
                     page.objects.retain(|entry| *is_own || entry.deleted_by == user);
-                    printer.add(&place.bucket, page)?;
+                    printer.add(place, page)?;
                 }
                 Ok(None) => break,
                 // One bucket's policy must not hide the other places.
@@ -134,11 +138,24 @@ struct JsonEntry<'a> {
     entry: &'a TrashEntry,
 }
 
+/// The listed files that one folder operation deleted.
+struct Deletion {
+    /// The folder's whole path.
+    path: String,
+    name: String,
+    totals: Totals,
+    /// The entry that expires first.
+    first: TrashEntry,
+}
+
 /// Prints pages of the trash as JSON, as a table for a terminal, or as lines for a pipe.
 struct Printer {
     json_rows: Option<JsonRows>,
     json_prefixes: Vec<String>,
     shows_buckets: bool,
+    groups_deletions: bool,
+    /// By operation. A row waits here until the listing has passed its folder.
+    deletions: BTreeMap<String, Deletion>,
     table: LongTable<4>,
     totals: Totals,
     /// The time and name of the latest deletion that can be restored.
@@ -146,18 +163,21 @@ struct Printer {
 }
 
 impl Printer {
-    fn new(json: bool, shows_buckets: bool) -> Self {
+    fn new(json: bool, shows_buckets: bool, groups_deletions: bool) -> Self {
         Self {
             json_rows: json.then(|| JsonRows::open("objects")),
             json_prefixes: Vec::new(),
             shows_buckets,
+            groups_deletions,
+            deletions: BTreeMap::new(),
             table: LongTable::new(["SIZE", "DELETED", "EXPIRY", "NAME"]),
             totals: Totals::default(),
             latest: None,
         }
     }
 
-    fn add(&mut self, bucket: &str, page: TrashList) -> Result<(), Failure> {
+    fn add(&mut self, place: &BucketPrefix, page: TrashList) -> Result<(), Failure> {
+        let bucket = place.bucket.as_str();
         let shown_bucket = self.shows_buckets.then_some(bucket);
         if let Some(rows) = &mut self.json_rows {
             self.json_prefixes.extend(page.prefixes);
@@ -171,7 +191,9 @@ impl Printer {
         entries.sort_by_key(|(key, _)| *key);
         for (key, entry) in entries {
             let has_bucket = self.shows_buckets || !output::is_terminal();
-            let name = if has_bucket { format!("{bucket}/{key}") } else { key.clone() };
+            let path_of = |key: &str| format!("{bucket}/{key}");
+            let name_of = |key: &str| if has_bucket { path_of(key) } else { key.to_owned() };
+            let name = name_of(key);
             let deleted = entry.map(|entry| output::time_text(&entry.deleted)).unwrap_or_default();
             let left = entry.map(|entry| time_left(entry.left_ms)).unwrap_or_default();
             let restorable = entry.filter(|entry| entry.version.is_some());
@@ -182,26 +204,60 @@ impl Printer {
                 continue;
             }
             let file = entry.filter(|_| !key.ends_with('/'));
-            if let Some(file) = file.and(restorable) {
-                let deletion = (file.deleted.clone(), format!("{bucket}/{key}"));
-                self.latest = self.latest.take().max(Some(deletion));
+            let size = self.totals.add(file.map(|file| file.size));
+            self.print_deletions(Some(&path_of(key)))?;
+            if let Some(entry) = entry
+                && let Some((id, folder)) =
+                    entry.deletion.clone().zip(entry.deleted_folder.as_ref())
+                && self.groups_deletions
+                && folder.len() > place.prefix.len()
+            {
+                let deletion = self.deletions.entry(id).or_insert_with(|| Deletion {
+                    path: path_of(folder),
+                    name: name_of(folder),
+                    totals: Totals::default(),
+                    first: entry.clone(),
+                });
+                deletion.totals.add(file.map(|file| file.size));
+                continue;
             }
-            self.table.add([self.totals.add(file.map(|file| file.size)), deleted, left, name])?;
+            if let Some(file) = file.and(restorable) {
+                self.latest = self.latest.take().max(Some((file.deleted.clone(), path_of(key))));
+            }
+            self.table.add([size, deleted, left, name])?;
         }
         Ok(())
     }
 
-    fn finish(self, cursor: Value) -> Result<(), Failure> {
+    /// Prints the rows of the deleted folders that do not contain `next_path`.
+    fn print_deletions(&mut self, next_path: Option<&str>) -> Result<(), Failure> {
+        let is_complete = |_: &String, it: &mut Deletion| {
+            !next_path.is_some_and(|path| path.starts_with(&it.path))
+        };
+        for (_, Deletion { path, name, totals, first }) in
+            self.deletions.extract_if(.., is_complete)
+        {
+            let (size, files) = totals.size_and_files();
+            let (deleted, left) = (output::time_text(&first.deleted), time_left(first.left_ms));
+            self.table.add([size, deleted, left, format!("{name} ({files})")])?;
+            self.latest = self.latest.take().max(Some((first.deleted, path)));
+        }
+        Ok(())
+    }
+
+    fn finish(mut self, cursor: Value) -> Result<(), Failure> {
         if let Some(rows) = self.json_rows {
             return rows.close(&[("prefixes", self.json_prefixes.into()), ("next", cursor)]);
         }
         if !output::is_terminal() {
             return Ok(());
         }
+        self.print_deletions(None)?;
         self.table.finish(self.totals.text().as_deref().unwrap_or("No deleted files"))?;
         let Some((_, name)) = self.latest else { return Ok(()) };
         let command = suggest::command(&["restore", &name]);
-        output::suggestion("To bring back the file that was deleted last:", &command)
+        let kind = if name.ends_with('/') { "folder" } else { "file" };
+        output::suggestion(&format!("To bring back the {kind} that was deleted last:"), &command)
     }
 }
 

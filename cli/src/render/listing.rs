@@ -70,9 +70,15 @@ impl Totals {
         output::bytes_text(bytes)
     }
 
+    /// Returns `1.20 KiB` and `3 files`.
+    pub(crate) fn size_and_files(&self) -> (String, String) {
+        (output::bytes_text(self.bytes), count(self.files, "file"))
+    }
+
     /// Returns `3 files (1.20 KiB), 1 folder`, or `None` if nothing was counted.
     pub(crate) fn text(&self) -> Option<String> {
-        let files = format!("{} ({})", count(self.files, "file"), output::bytes_text(self.bytes));
+        let (size, files) = self.size_and_files();
+        let files = format!("{files} ({size})");
         let folders = count(self.folders, "folder");
         match (self.files, self.folders) {
             (0, 0) => None,

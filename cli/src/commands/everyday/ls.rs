@@ -45,6 +45,7 @@ pub(crate) async fn run(paths: &Resolver<'_>, args: &List, json: bool) -> Result
         let selection = Selection {
             is_recursive: args.recursive,
             is_prefix: args.prefix,
+            groups_deletions: false,
             limit: args.limit,
             after: args.after.clone(),
         };

@@ -18,7 +18,8 @@ pub(crate) async fn run(
     match command {
         TrashCommand::Ls { place: None } => trash_list::own(paths.endpoints, json).await,
         TrashCommand::Ls { place: Some(path) } => {
-            let selection = Selection { is_recursive: true, ..Selection::default() };
+            let selection =
+                Selection { is_recursive: true, groups_deletions: true, ..Selection::default() };
             trash_list::at(paths.endpoints, &paths.in_trash(path).await?, selection, json).await
         }
         TrashCommand::Empty { place, yes } => {
