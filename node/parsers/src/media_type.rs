@@ -3,17 +3,29 @@
 /// How much of a file [`of_content`] needs.
 pub const SAMPLE_BYTES: u64 = 512;
 
-/// Returns the media type that a file's signature shows. A text can start like one, as "BMW" does.
+/// The boxes with which an MP4 or QuickTime file can start.
+const FIRST_BOXES: [&[u8]; 3] = [b"ftyp", b"free", b"wide"];
+
+/// Returns the media type that a file's signature shows. A text can start like one, as "GIF89a" does.
 #[must_use]
 pub fn of_signature(head: &[u8]) -> Option<&'static str> {
     // Each packet has 188 bytes and starts with 0x47. Camcorders put a 4-byte timestamp before it.
     let is_transport_stream = |skipped: usize| {
         (0..5).all(|packet| head.get(packet * (188 + skipped) + skipped) == Some(&0x47))
     };
-    // The library lacks BigTIFF, the MP4 brands of many cameras, and transport streams.
-    infer::get(head).map(|found| found.mime_type()).or_else(|| match head {
+    // The library takes "BM" or "GIF" alone for a picture.
+    let is_confirmed = |found: &&str| match *found {
+        "image/bmp" => head.get(15..18) == Some(&[0; 3]),
+        "image/gif" => head.starts_with(b"GIF8"),
+        _ => true,
+    };
+    // It lacks BigTIFF, the brands of many cameras, older QuickTime files and transport streams.
+    infer::get(head).map(|found| found.mime_type()).filter(is_confirmed).or_else(|| match head {
         [b'I', b'I', 42 | 43, 0, ..] | [b'M', b'M', 0, 42 | 43, ..] => Some("image/tiff"),
-        [_, _, _, _, b'f', b't', b'y', b'p', ..] => Some("video/mp4"),
+        [0, _, _, _, rest @ ..] if rest.starts_with(b"ftypmif1") => Some("image/heif"),
+        [0, _, _, _, rest @ ..] if FIRST_BOXES.iter().any(|it| rest.starts_with(it)) => {
+            Some("video/mp4")
+        }
         _ => [0, 4].into_iter().any(is_transport_stream).then_some("video/mp2t"),
     })
 }
@@ -50,5 +62,19 @@ mod tests {
         assert_eq!(of_content(b"\n<!DOCTYPE html>"), "text/html; charset=utf-8");
         assert_eq!(of_content(b"caf\xc3"), "text/plain; charset=utf-8");
         assert_eq!(of_content(b"\xc3("), "application/octet-stream");
+    }
+
+    #[test]
+    fn signatures_that_the_library_misjudges() {
+        for (start, expected) in [
+            (&b"BMI;Name\nDie Geb\xfchren steigen"[..], "application/octet-stream"),
+            (b"GIFT list\nDie Geb\xfchren steigen", "application/octet-stream"),
+            (b"BM\x3a\0\0\0\0\0\0\0\x36\0\0\0\x28\0\0\0", "image/bmp"),
+            (b"GIF89a\x01\0\x01\0", "image/gif"),
+            (b"\0\0\0\x18ftypmif1\0\0\0\0mif1heix", "image/heif"),
+            (b"\0\0\0\x08free\0\0\0\x08wide\0\0\0\x08mdat", "video/mp4"),
+        ] {
+            assert_eq!(of_content(start), expected, "{}", start.escape_ascii());
+        }
     }
 }
