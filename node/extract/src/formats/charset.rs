@@ -5,16 +5,18 @@ use std::borrow::Cow;
 use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
 use encoding_rs::{Encoding, UTF_8};
 
-use super::prefix;
+use super::{PLAIN_BYTES_MAX, prefix};
 
-/// How much the detector reads after the leading ASCII. It is much slower than decoding.
-const SAMPLE_BYTES: usize = 16 << 10;
+/// The detector stops after this many bytes that are not ASCII. It is much slower than decoding.
+const SAMPLE_NON_ASCII_BYTES: usize = 4 << 10;
 
 /// Returns the encoding of a text. A byte order mark overrides it on decoding.
 /// `is_whole` is false if more bytes follow, so that these may end inside a character.
 #[must_use]
 pub fn detect(bytes: &[u8], is_whole: bool) -> &'static Encoding {
-    let sample = prefix(bytes, Encoding::ascii_valid_up_to(bytes) + SAMPLE_BYTES);
+    let start = prefix(bytes, Encoding::ascii_valid_up_to(bytes) + PLAIN_BYTES_MAX);
+    let mut non_ascii = (0..start.len()).filter(|index| !start[*index].is_ascii());
+    let sample = &start[..non_ascii.nth(SAMPLE_NON_ASCII_BYTES).unwrap_or(start.len())];
     let mut detector = EncodingDetector::new(Iso2022JpDetection::Allow);
     detector.feed(sample, is_whole && sample.len() == bytes.len());
     detector.guess(None, Utf8Detection::Allow)

@@ -36,6 +36,13 @@ fn a_colour_code_does_not_hide_the_encoding_of_a_log() {
 }
 
 #[test]
+fn a_lone_symbol_in_the_header_does_not_decide_the_encoding() {
+    let table =
+        format!("№;name\n{}Сборы за большие суда меняются каждый месяц.", "abc;def\n".repeat(3000));
+    assert!(body(WINDOWS_1251.encode(&table).0).ends_with("каждый месяц."));
+}
+
+#[test]
 fn text_that_resembles_another_format_loses_nothing() {
     for text in [
         "From: Ann\nTo: Bob\nRoom: attic\n\nBring the keys.",
