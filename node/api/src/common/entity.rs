@@ -210,7 +210,7 @@ impl Entity {
     fn with_headers(mut self, mut response: Response) -> Response {
         let is_media = ["audio/", "video/"].iter().any(|kind| self.content_type.starts_with(kind));
         for (name, value) in [
-            (header::ACCEPT_RANGES, "bytes"),
+            (header::ACCEPT_RANGES, if self.text.is_some() { "none" } else { "bytes" }),
             (header::CACHE_CONTROL, self.cache_control),
             (header::CONTENT_TYPE, &self.content_type),
         ] {
