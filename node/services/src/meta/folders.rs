@@ -16,7 +16,7 @@ use super::handle::Meta;
 use super::read::Freshness;
 
 /// Steps that are proposed together, so that they share a sync. A client's write can wait for all of them.
-const STEPS_MAX: u64 = 64;
+const STEPS_MAX: u64 = 16;
 
 /// Steps beyond an operation's files, for its markers and its last stages.
 const EXTRA_STEPS: u64 = 4;
