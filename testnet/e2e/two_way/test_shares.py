@@ -41,7 +41,7 @@ def test_share_moves(fixture: Fixture) -> None:
     fixture.cluster.shoal("mv", f"{fixture.remote}/file0", renamed)
     assert "being moved" in laptop.sync(status=4).stderr
     laptop.assert_files(FILES)
-    fixture.cluster.shoal("mv", "-r", f"{fixture.remote}/", renamed)
+    fixture.cluster.shoal("mv", "-r", "--merge", f"{fixture.remote}/", renamed)
     laptop.write({"file1": b"edited"})
     laptop.sync()
     laptop.assert_files({**FILES, "file1": b"edited"})
