@@ -17,12 +17,17 @@ export async function findViolations(page, tag) {
     const skipped = window.axe._audit.rules.filter(
       ({ impact, tags }) => ["minor", "moderate"].includes(impact) || (tag && !tags.includes(tag)),
     );
+    // A periodic reload that starts meanwhile would dim its part of the page.
+    const undimmed = new CSSStyleSheet();
+    undimmed.replaceSync('[aria-busy="true"] { opacity: 1 !important; }');
+    document.adoptedStyleSheets.push(undimmed);
     const { violations } = await window.axe.run({
       rules: Object.fromEntries(skipped.map(({ id }) => [id, { enabled: false }])),
       iframes: false,
       preload: false,
       reporter: "no-passes",
     });
+    document.adoptedStyleSheets.pop();
     return violations.flatMap(({ id, nodes }) =>
       nodes.map(({ target, any, all, none }) => {
         const reasons = [...any, ...all, ...none].map(({ message }) => message);
