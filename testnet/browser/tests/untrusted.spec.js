@@ -98,7 +98,11 @@ test("awkward keys address the right object", async ({ ui, page, cluster }) => {
     await ui.act("Delete");
     await ui.complete("Delete");
     await expect(ui.button("Upload files")).toBeVisible();
-    expect(await cluster.keys("awkward")).toEqual(["x"]);
+    // The file's folder stays.
+    const folder = key.endsWith("/") ? "" : key.slice(0, key.lastIndexOf("/") + 1);
+    const markers = folder ? [folder] : [];
+    expect(await cluster.keys("awkward")).toEqual([...markers, "x"].sort());
+    if (folder) await cluster.api("DELETE", `objects/awkward/${encodeURIComponent(folder)}`);
   }
 });
 

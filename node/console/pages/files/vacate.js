@@ -33,7 +33,7 @@ export async function vacateFolders(entries, { name }, signal, destination = "")
   if (folders.length) await endPublishingAndFollowing(name, folders, signal);
   const leaving = new Set(entries.map(pathOf));
   for (const prefix of new Set(entries.map(parentOf))) {
-    if (!prefix || destination.startsWith(`${name}/${prefix}`)) continue;
+    if (!prefix || leaving.has(prefix) || destination.startsWith(`${name}/${prefix}`)) continue;
     try {
       if (await holdsOnly(name, prefix, leaving, signal)) {
         await createFolder({ bucket: name, key: prefix });
