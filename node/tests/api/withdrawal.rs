@@ -110,7 +110,8 @@ async fn overwriting_deleting_and_revoking_withdraw_an_object_without_s3_version
             }
         }
     }
-    assert_eq!(site.catalog_entries().await, 0);
+    // Only the new contents of the overwritten files are published.
+    assert_eq!(site.catalog_entries().await, 4);
 }
 
 #[tokio::test]

@@ -26,6 +26,8 @@ impl FeatureLevel {
     pub const REWIND: Self = Self(8);
     /// The cluster records a folder operation and finishes it.
     pub const FOLDER_OPERATIONS: Self = Self(8);
+    /// Adds lasting publications of files, and follows that delete or are waited for.
+    pub const MIRRORS: Self = Self(8);
 
     /// Checks that a cluster at this level can use a feature of level `required`.
     ///

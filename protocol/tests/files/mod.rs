@@ -3,6 +3,7 @@
 mod fixed_links;
 mod golden;
 mod grants;
+mod lasting;
 mod links;
 mod save_times;
 mod saves;

@@ -78,6 +78,8 @@ pub(crate) const PART_TIME: FeatureLevel = FeatureLevel(7);
 
 /// Folder operations, and the records of where moved files came from and of reused names.
 pub(crate) const FOLDER_OPERATIONS: FeatureLevel = FeatureLevel::FOLDER_OPERATIONS;
+/// Publications that last through saves, and follows that delete.
+pub(crate) const MIRRORS: FeatureLevel = FeatureLevel::MIRRORS;
 /// The trash period that every new native bucket stores.
 pub(crate) const NEW_TRASH: FeatureLevel = FeatureLevel(8);
 /// Restores in the order of the log, and the records of clock corrections and of authors.

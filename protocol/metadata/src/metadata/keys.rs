@@ -301,6 +301,11 @@ pub(super) fn public_folder(bucket: &BucketName, prefix: &str) -> Vec<u8> {
     Key::of(table::PUBLIC_FOLDER).bytes(&[1]).terminated(bucket.as_str()).text(prefix).end()
 }
 
+/// Present while a public version passes its publication on to the file's next save.
+pub(super) fn lasting(version: u64) -> Vec<u8> {
+    Key::of(table::PUBLIC_FOLDER).bytes(&[3]).number(version).end()
+}
+
 /// The prefix to which a bucket's scan is limited, absent if it covers the whole bucket.
 pub(super) fn scan_prefix(bucket: &BucketName) -> Vec<u8> {
     Key::of(table::PUBLIC_FOLDER).bytes(&[2]).text(bucket.as_str()).end()

@@ -221,20 +221,18 @@ impl Work {
             if let Some(at) = withdrawn {
                 let (old, _) = there.swap_remove(at);
                 let path = path(old);
-                match prng.below(3) {
-                    0 => drop(call(self.request(&mut prng, Method::DELETE, &path)).await.done()?),
-                    1 => {
-                        let op =
-                            ObjectOp::Set { tags: None, content_type: None, public: Some(false) };
-                        let request = self.request(&mut prng, Method::POST, &path).json(&op);
-                        call(request).await.done()?;
-                    }
-                    // The key has been public, but its new content is private.
-                    _ => {
-                        let tagged = format!("{path}?tag={PRIVATE}kind={PRIVATE}");
-                        let content = content(PRIVATE, prng.next_u64(), false);
-                        self.put(&mut prng, &tagged, content, true).await?;
-                    }
+                let way = prng.below(3);
+                let op = ObjectOp::Set { tags: None, content_type: None, public: Some(false) };
+                let request = match way {
+                    0 => self.request(&mut prng, Method::DELETE, &path),
+                    _ => self.request(&mut prng, Method::POST, &path).json(&op),
+                };
+                call(request).await.done()?;
+                // The key has been public, but its new content is private.
+                if way == 2 {
+                    let tagged = format!("{path}?tag={PRIVATE}kind={PRIVATE}");
+                    let content = content(PRIVATE, prng.next_u64(), false);
+                    self.put(&mut prng, &tagged, content, true).await?;
                 }
                 self.entries.fetch_sub(1, Ordering::Relaxed);
             } else {

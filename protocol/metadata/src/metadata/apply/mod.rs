@@ -157,7 +157,9 @@ impl Step<'_> {
     /// Runs a command whose actor is authenticated.
     fn execute(&mut self, command: &Command) -> Result<Outcome, Stop> {
         self.cause = Cause::of(&command.op);
+        self.save.keeps_publication = self.saves_publication(&command.op)?;
         let outcome = self.dispatch_saving(command)?;
+        self.settle_publication(&command.op)?;
         self.settle_readers(&command.op)?;
         self.settle_names(&command.op)?;
         self.settle_history()?;

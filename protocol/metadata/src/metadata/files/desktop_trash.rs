@@ -12,8 +12,9 @@ pub(in crate::metadata) fn suspends(source: &dyn Source, key: &str) -> Result<bo
     Ok(contains(key) && query::level(source)? >= feature::DESKTOP_TRASH)
 }
 
-/// A trash is at the top of a drive, and any folder can be mounted as one.
-pub(in crate::metadata) fn contains(key: &str) -> bool {
+/// Returns whether a key lies in a trash. That is at the top of a drive, and any folder can be mounted as one.
+#[must_use]
+pub fn contains(key: &str) -> bool {
     let is_uid = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     let Some((folders, _)) = key.rsplit_once('/') else { return false };
     let parents = [""].into_iter().chain(folders.split('/'));

@@ -4,7 +4,7 @@
 //! `apply/objects/save.rs` and `apply/sharing/moves.rs` maintain the rows. The queries here fail only if the state
 //! cannot be read, and check no permissions.
 
-pub(super) mod desktop_trash;
+pub mod desktop_trash;
 pub(super) mod rows;
 pub(super) mod scratch;
 pub mod sharing;

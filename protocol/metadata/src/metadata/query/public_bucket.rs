@@ -130,6 +130,11 @@ pub fn is_object_public(
         || (has_public_folders(source, bucket)? && is_version_listed(source, current.version)?))
 }
 
+/// Returns whether a version is published, and the file's next save will be too.
+pub fn is_lasting(source: &dyn Source, version: &ObjectVersion) -> Result<bool, SourceError> {
+    Ok(version.public && source.get(&keys::lasting(version.version))?.is_some())
+}
+
 /// Returns whether a row of [`super::published`] is in the catalog. It is not if its bucket or
 /// folder was withdrawn and the scan has yet to reach it. Cost: one read, or a few during a scan.
 pub fn is_listed(source: &dyn Source, row: &Published) -> Result<bool, SourceError> {

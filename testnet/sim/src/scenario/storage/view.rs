@@ -19,8 +19,8 @@ use protocol_metadata::metadata::s3::{
 use protocol_metadata::metadata::share::{self, Share};
 use protocol_metadata::metadata::thinning::BucketHistory;
 use protocol_metadata::metadata::{
-    Access, Bucket, BucketName, ObjectName, ObjectVersion, Pin, Principal, Role, Source,
-    SourceError, UploadForm, UserName, UserQuota, home, query, trash,
+    Access, Bucket, BucketName, FeatureLevel, ObjectName, ObjectVersion, Pin, Principal, Role,
+    Source, SourceError, UploadForm, UserName, UserQuota, home, query, trash,
 };
 
 use super::checks::recipients::{Seen, record_editable};
@@ -94,6 +94,8 @@ pub(super) struct View {
     pub(super) objects: BTreeMap<ObjectName, Vec<Version>>,
     /// When each version with content was saved.
     pub(super) saved: BTreeMap<(ObjectName, u64), WallTime>,
+    /// The files that stay public through their next save, or `None` below feature level 8.
+    pub(super) lasting: Option<BTreeSet<ObjectName>>,
     pub(super) shares: BTreeMap<u64, Share>,
     /// The ids of the links that have lost their file or folder.
     pub(super) ended_shares: BTreeSet<u64>,
@@ -135,6 +137,7 @@ impl View {
             pins: query::pins(state, None, LIST_ROWS_MAX)?,
             uploads: uploads.into_iter().map(|(id, upload)| (id, upload.root)).collect(),
             codings: query::codings(state)?,
+            lasting: (query::level(state)? >= FeatureLevel::MIRRORS).then(BTreeSet::new),
             is_recovered: query::recovery(state)?.is_some(),
             requires_encryption: query::requires_encryption(state)?,
             ..Self::default()
@@ -172,6 +175,9 @@ impl View {
                 if !version.object.is_delete_marker() {
                     let saved = query::saved_at(state, &name, &version.object)?;
                     view.saved.insert((name.clone(), version.object.version), saved);
+                }
+                if !view.objects.contains_key(&name) && query::is_lasting(state, &version.object)? {
+                    view.lasting.get_or_insert_default().insert(name.clone());
                 }
                 view.objects.entry(name).or_default().push(version);
             }

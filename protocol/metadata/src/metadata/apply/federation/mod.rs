@@ -3,4 +3,5 @@
 mod catalog;
 mod follow;
 mod friend;
+mod lasting;
 mod public_bucket;

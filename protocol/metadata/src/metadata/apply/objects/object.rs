@@ -69,9 +69,10 @@ impl Step<'_> {
         &mut self,
         record: &Bucket,
         key: &ObjectKey,
-        new: NewVersion,
+        mut new: NewVersion,
         attributes: Attributes,
     ) -> Result<Outcome, Stop> {
+        new.public |= self.save.keeps_publication && attributes.sealed_key().is_none();
         let replaced = self.current(&record.name, key)?.map(|version| version.version);
         let Content { root, size, .. } = new.content;
         let version = self.version_of(record, Some(new));
@@ -267,6 +268,7 @@ impl Step<'_> {
         {
             // Access to a locked version can still be granted and revoked, but in place.
             let changed = ObjectVersion { public: version.public, ..current.clone() };
+            self.take_lasting(&current)?;
             self.set(keys::version(bucket, key, changed.version), &changed)?;
             self.set_current(&mut record, key, Some(&current), Some(&changed))?;
             (changed, None)

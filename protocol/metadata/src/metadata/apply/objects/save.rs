@@ -29,6 +29,8 @@ use crate::metadata::value::{Content, Due, ObjectVersion};
 pub(crate) struct SaveEffects {
     /// Whether a move renames a document to a backup name.
     pub(crate) makes_backup: bool,
+    /// Whether the new version is public, because the file's publication lasts.
+    pub(crate) keeps_publication: bool,
     /// Whether a move takes only the current version along.
     pub(super) leaves_history: bool,
     /// Versions that do not count against `keep_versions`: a new placeholder, and those that the

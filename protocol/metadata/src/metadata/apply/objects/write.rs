@@ -101,6 +101,9 @@ impl Step<'_> {
         self.insert_version(&mut record, key, version)?;
         self.renumber_version(bucket, key, current, version)?;
         self.inherit_times(bucket, key, current, version)?;
+        if self.take_lasting(current)? && version.public {
+            self.set_flag(keys::lasting(version.version));
+        }
         self.drop_version(&mut record, key, current, Release::AfterGrace)?;
         self.set_current(&mut record, key, Some(current), Some(version))?;
         Ok(self.set_bucket_value(&record)?)
@@ -127,6 +130,7 @@ impl Step<'_> {
         if let Some(newest) = newest.as_mut().filter(|newest| newest.public)
             && before.as_ref().map(|before| before.version) != Some(newest.version)
         {
+            self.take_lasting(newest)?;
             newest.public = false;
             self.set(keys::version(bucket, key, newest.version), newest)?;
         }
@@ -169,6 +173,7 @@ impl Step<'_> {
         if self.draft_has(&audience)? {
             self.delete(audience);
         }
+        self.take_lasting(version)?;
         self.delete_attributes(&record.name, key, version.version)?;
         self.set_times(&record.name, key, version.version, VersionTimes::default())?;
         record.versions = record.versions.saturating_sub(1);

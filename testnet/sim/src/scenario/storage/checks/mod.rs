@@ -50,6 +50,7 @@ pub(super) const CHECKS: &[(Property, Check)] = &[
     (Property::Permitted, permissions::check),
     (Property::Permitted, settings::buckets),
     (Property::Permitted, settings::publishing),
+    (Property::Permitted, settings::lasting_publications),
     (Property::Permitted, notifications::settings),
     (Property::Permitted, shares::links),
     (Property::Permitted, shares::drop_boxes),

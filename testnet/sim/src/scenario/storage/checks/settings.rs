@@ -1,5 +1,5 @@
-//! Public access blocks hold, settings change only on request, and a sealed key stays with its
-//! content.
+//! Public access blocks hold, a publication lasts through saves only, settings change only on request,
+//! and a sealed key stays with its content.
 
 use protocol_metadata::metadata::policy::{Acl, Ownership};
 use protocol_metadata::metadata::{Op, Precondition, SettingOp};
@@ -44,6 +44,32 @@ pub(super) fn publishing(change: &Change<'_>) -> Result<(), String> {
         let block = bucket.access.block;
         if is_published && (block.block_public_acls || block.ignore_public_acls) {
             return Err(format!("{name:?} was published despite a block"));
+        }
+    }
+    Ok(())
+}
+
+/// An editor's save on a drive takes several commands, so this covers the other clients.
+pub(super) fn lasting_publications(change: &Change<'_>) -> Result<(), String> {
+    let Change { before, after, command, context, .. } = change;
+    let Some((old, new)) = before.lasting.as_ref().zip(after.lasting.as_ref()) else {
+        return Ok(());
+    };
+    let written = after.objects.iter().filter(|(name, _)| change.added(name).next().is_some());
+    for (name, versions) in written.filter(|_| !context.is_from_drive()) {
+        let was_public = before.versions(name).first().is_some_and(|it| it.object.public);
+        let (is_public, lasts) = if let Op::Put { public, .. } = command.op {
+            (public || old.contains(name), (public && !was_public) || old.contains(name))
+        } else if let Op::SetObject { public, .. } = command.op {
+            (public.unwrap_or(was_public), public.unwrap_or(old.contains(name)))
+        } else if matches!(command.op, Op::Copy { .. } | Op::Restore { .. } | Op::Delete { .. }) {
+            (false, false)
+        } else {
+            continue;
+        };
+        let found = (versions.first().is_some_and(|it| it.object.public), new.contains(name));
+        if found != (is_public, lasts) {
+            return Err(format!("whether {name:?} is public and stays so is {found:?}"));
         }
     }
     Ok(())
