@@ -143,3 +143,28 @@ async fn a_published_folder_is_served_without_a_token_only_while_the_audience_is
         daemon.guest(route).expect(404).await;
     }
 }
+
+#[tokio::test]
+async fn a_published_folder_lists_its_files_and_nothing_else() {
+    let daemon = Daemon::start(&[]).await;
+    for key in ["set/<b> 1%25.txt", "set/sub/a", "set/.Trash-1/gone", "secret", "one/by-one?public"]
+    {
+        daemon.put(&format!("lab/{key}"), "x").await;
+    }
+    daemon.guest("GET /public/lab/set/").expect(404).await;
+    daemon.admin("PUT /api/v1/buckets/lab/public?prefix=set/").expect(200).await;
+    let links = async |path: &str| {
+        let page = daemon.guest(&format!("GET /public/lab/{path}")).expect(200).await.body;
+        assert!(!page.contains("<b>"), "{page}");
+        let links = page.split("href=\"").skip(1);
+        Vec::from_iter(links.map(|rest| rest.split('"').next().unwrap().to_owned()))
+    };
+    assert_eq!(links("set/").await, ["./sub/", "./%3Cb%3E%201%25.txt"]);
+    assert_eq!(links("set/?after=sub/").await, [""; 0]);
+    assert_eq!(links("set/sub/").await, ["../", "./a"]);
+    daemon.guest("GET /public/lab/set/%3Cb%3E%201%25.txt").expect(200).await;
+    assert_eq!(links("set").await, links("set/").await);
+    for path in ["", "one/", "set/none/", "set/.Trash-1/"] {
+        daemon.guest(&format!("GET /public/lab/{path}")).expect(404).await;
+    }
+}

@@ -17,6 +17,7 @@ pub(crate) mod folder_links;
 pub(crate) mod folder_operations;
 pub(crate) mod guests;
 pub(crate) mod headers;
+pub(crate) mod index_page;
 pub(crate) mod meetings;
 pub(crate) mod params;
 pub(crate) mod passwords;

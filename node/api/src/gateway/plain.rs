@@ -1,7 +1,6 @@
 //! Responses for browsers: files, index pages and symlinks.
 
-use axum::http::StatusCode;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use node_parsers::media_type;
 use protocol_base::dag::{ByteRange, Content, symlink};
 use protocol_base::{Cid, Fault};
@@ -11,13 +10,10 @@ use super::listing;
 use super::request::{GatewayRequest, PathTarget, dag_fault, set_header};
 use crate::common::Api;
 use crate::common::entity::{Entity, Payload, attachment};
+use crate::common::index_page::{self, PAGE_SANDBOX};
 use crate::common::problem::Failure;
 
 const INDEX_PAGE: &str = "index.html";
-
-/// A page may load styles, fonts and media from this peer. It has an opaque origin and no scripts.
-pub(super) const PAGE_SANDBOX: &str = "sandbox; default-src 'none'; img-src 'self' data:; \
-    style-src 'self' 'unsafe-inline'; font-src 'self'; media-src 'self'";
 
 pub(super) async fn respond(
     api: &Api,
@@ -35,13 +31,8 @@ pub(super) async fn respond(
         let name = request.segments().last();
         return file(api, request, &reader, cid, name).await;
     }
-    let uri = &request.parts.uri;
-    if !uri.path().ends_with('/') {
-        // Relative links need the slash. A relative redirect also works behind a proxy.
-        let name = uri.path().rsplit('/').next().unwrap_or_default();
-        let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
-        let location = [("location", format!("./{name}/{query}"))];
-        return Ok((StatusCode::MOVED_PERMANENTLY, location).into_response());
+    if !request.parts.uri.path().ends_with('/') {
+        return Ok(index_page::add_slash(&request.parts.uri));
     }
     if let Some(index) = target.child(&reader, INDEX_PAGE).await?
         && matches!(Content::of_root(index.cid.cid(), &index.block), Ok(Content::File { .. }))

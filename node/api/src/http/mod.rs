@@ -280,6 +280,7 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, listeners: Listeners) -
         .merge(described(without_quorum).route_layer(local.clone()))
         .merge(described(session))
         .routes(routes!(public::read))
+        .routes(routes!(public::list))
         .merge(zip::routes(&api))
         .merge(super::gateway::router(&api))
         .split_for_parts();

@@ -268,6 +268,9 @@ fn native(row: &Row) -> Template {
     let request = Native { row, route: &route, with: &with };
     let template = match area {
         "buckets" | "grants" | "locks" => request.buckets(),
+        "public" if row.variant == "listed bucket" => {
+            Some(with("{published_bucket}", "").shows("seed"))
+        }
         "objects" | "versions" | "search" | "public" => request.objects(),
         "text" => Some(send("GET /api/v1/text/{searchable}/seed.txt").shows(CONTENT_MARKER)),
         "text-status" => {
