@@ -354,20 +354,20 @@ pub(crate) enum Command {
     /// Share files and folders with users, with groups or by link
     #[command(subcommand, after_help = "Example: shoal share create Family/ --user ann --write")]
     Share(share::ShareCommand),
-    /// Make objects searchable and readable by other clusters, and print their public links
+    /// Let other clusters find and read a file or folder, and print its public link
     #[command(
-        after_help = "Examples:\n  shoal publish Photos/oslo.jpg --audience friends\n  shoal publish --recursive Photos/2024/\n  shoal publish --folder Photos/2024\n  shoal publish --bucket photos\n\n\
-                      An object stays public after `update`, `write`, `append`, `tag` and `mv`. Uploading over it \
-                      makes it private unless --public is given. Copies, restored versions and objects added \
-                      later under the same prefix are private, unless you use --folder or --bucket.\n\n\
+        after_help = "Examples:\n  shoal publish Photos/2024 --audience friends\n  shoal publish Photos/oslo.jpg\n  shoal publish --recursive Photos/2024/\n\n\
+                      A folder stays published with every file that is added or replaced later. A file stays public when \
+                      you save, upload or move it. Deleting it, restoring an earlier version, or copying or moving \
+                      another file onto its name ends that. Copies are private.\n\n\
                       The whole cluster has one audience, which an administrator chooses with its first publication."
     )]
     Publish(Publish),
     /// Make public objects private again
     #[command(
-        after_help = "Examples:\n  shoal unpublish Photos/oslo.jpg\n  shoal unpublish --recursive .\n  shoal unpublish --bucket photos\n\n\
+        after_help = "Examples:\n  shoal unpublish Photos/oslo.jpg\n  shoal unpublish Photos/2024\n  shoal unpublish --recursive .\n\n\
                       This also removes the S3 public-read ACL from every version of an object, and from a whole \
-                      bucket. --recursive, --folder and --bucket all withdraw everything below their path. \
+                      bucket. For a folder or bucket, it withdraws everything below that path. \
                       The bucket's policy is not changed; a warning says if it leaves anything public. \
                       Other clusters drop the objects from their search results at the next catalog update. \
                       Copies that were already downloaded are unaffected."

@@ -287,16 +287,16 @@ pub(crate) struct Publish {
 
 #[derive(Debug, Args)]
 pub(crate) struct PublishTargets {
-    /// File, or the CID of a pin. A folder needs --recursive or --folder, and a bucket --recursive or --bucket
+    /// File, folder or bucket, or the CID of a pin
     #[arg(required = true, value_name = "REMOTE")]
     pub(crate) names: Vec<RemotePath>,
-    /// Include every file that is in the folder now
+    /// Change each file that is in the folder now, and no name that is added later
     #[arg(short, long)]
     pub(crate) recursive: bool,
-    /// Change the folder as a whole, which also covers files that are added or replaced later
+    /// Take the path as a folder, even if it has no files yet
     #[arg(long, conflicts_with_all = ["recursive", "bucket"])]
     pub(crate) folder: bool,
-    /// Change the bucket as a whole, which also covers objects that are added later
+    /// Take the path as a whole bucket
     #[arg(long, conflicts_with = "recursive")]
     pub(crate) bucket: bool,
 }

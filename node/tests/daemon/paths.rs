@@ -31,8 +31,6 @@ fn a_command_that_cannot_use_a_path_suggests_one_that_can() {
         ("append docs/Work", 2, "ls docs/Work"),
         ("rm docs/Work --version 1", 2, "ls docs/Work"),
         ("download docs/Work --range 0-1", 2, "ls docs/Work/"),
-        ("publish docs/Work", 2, "publish -r docs/Work"),
-        ("unpublish docs/", 2, "unpublish -r docs/"),
         ("cp -- docs/Work docs/Other", 2, "cp -r -- docs/Work docs/Other"),
         ("cp docs/Work docs/Copy", 2, "cp docs/Work docs/Copy -r"),
         ("mv docs/Copy/ docs/Moved/", 2, "mv docs/Copy/ docs/Moved/ -r"),

@@ -1,6 +1,6 @@
 //! `shoal publish` and `shoal unpublish`: control what non-members can find and read.
 //!
-//! The target is an object, a prefix, a whole folder or bucket, or a pin. A pin appears in no catalog,
+//! The target is a file, a whole folder or bucket, its present files, or a pin. A pin appears in no catalog,
 //! so its readers need the CID. Unpublishing also removes S3 `public-read` ACLs.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,7 +17,7 @@ use cli_transfer::remote::Folder;
 use cli_transfer::report::Report;
 use futures::stream::{self, StreamExt, TryStreamExt};
 use protocol_api::{
-    Audience, Bucket, Listing, Object, ObjectOp, SetContent, Versions, whole_home_refusal,
+    Audience, Bucket, Clusters, Listing, Object, ObjectOp, SetContent, Versions, whole_home_refusal,
 };
 use protocol_base::{Cid, Fault, Kind};
 use protocol_metadata::metadata::DIRECTORY_TYPE;
@@ -27,7 +27,7 @@ use serde::Serialize;
 use crate::args::parse::usage_fault;
 use crate::args::{Publish, PublishTargets};
 use crate::common::{audience, friends, shares, suggest};
-use crate::paths::{Resolver, Target, Use, folder_fault, name_of, not_pinned};
+use crate::paths::{Resolver, Target, Use, name_of, not_pinned};
 use crate::render::totals::Totals;
 
 /// Concurrent requests. Each waits for a metadata commit.
@@ -72,21 +72,17 @@ pub(crate) async fn run(
         totals,
         public_by_policy,
     };
-    let result = match (args.bucket, args.recursive) {
-        _ if !is_public && (args.bucket || args.recursive || args.folder) => {
-            Box::pin(command.withdraw_all(places, args)).await
-        }
-        _ if args.folder => Box::pin(command.whole_folders(places)).await,
-        (true, _) => command.buckets(places).await,
-        (false, true) => command.folders(places).await,
-        (false, false) => command.targets(paths, targets).await,
-    };
+    let result = Box::pin(command.change(paths, targets, args)).await;
     if command.totals.take().is_some() && result.is_ok() && command.base.is_some() {
         let with_links = suggest::edited(|words| words.push("--ids".to_owned()));
         with_links.iter().for_each(|it| command.note(&format!("`{it}` lists their links")));
     }
-    if result.is_ok() && is_public && (args.folder || is_for_friends) {
+    let folder = places.iter().find(|it| it.is_folder());
+    if result.is_ok() && is_public && (folder.is_some() || is_for_friends) {
         command.note(&Box::pin(readers(endpoints)).await);
+        if let Some(folder) = folder {
+            command.note(&Box::pin(how_to_follow(endpoints, folder, is_for_friends)).await);
+        }
     }
     result.unwrap_or_else(|fault| report.fail(fault));
     if let Some(base) = command.base.as_ref().filter(|_| !json && report.status().is_ok()) {
@@ -124,18 +120,14 @@ async fn resolve(
                     return invalid("use --bucket for a whole bucket");
                 }
                 Target::Stored(it) if args.folder => Target::Stored(it.to_folder()),
-                Target::Stored(it) if it.is_folder() && !args.bucket && !args.recursive => {
-                    return Err(folder_fault(&it, Some(recursive(&it, is_public))));
+                Target::Stored(it) if !args.recursive => {
+                    Target::Stored(paths.with_slash_if_folder(it).await?)
                 }
                 target @ (Target::Stored(_) | Target::Pin(_)) => target,
             },
         );
     }
     Ok(targets)
-}
-
-fn recursive(location: &BucketPrefix, is_public: bool) -> String {
-    suggest::command(&[verb(is_public), "-r", &location.to_string()])
 }
 
 /// Fails if a bucket is missing, or if a path that needs files has none.
@@ -172,6 +164,22 @@ async fn readers(endpoints: &Endpoints) -> String {
     }
 }
 
+/// Says under which name other clusters find a published folder.
+async fn how_to_follow(
+    endpoints: &Endpoints,
+    folder: &BucketPrefix,
+    is_for_friends: bool,
+) -> String {
+    if is_for_friends {
+        return format!("they can follow it as NAME:{folder}, where NAME is their name for you");
+    }
+    let request = ApiRequest::get("catalog/clusters", "read this cluster's ID");
+    match request.send::<Clusters>(endpoints).await {
+        Ok(Clusters { own, .. }) => format!("other clusters can follow it as {}:{folder}", own.id),
+        Err(fault) => fault.detail,
+    }
+}
+
 struct PublishCommand<'a> {
     endpoints: &'a Endpoints,
     /// The base of public links. There are none after unpublishing, or if the audience is friends.
@@ -191,7 +199,7 @@ struct PublishCommand<'a> {
 struct Row {
     #[serde(flatten)]
     subject: Subject,
-    /// The link that works without a token. For a bucket, the start of its objects' links.
+    /// The link that works without a token. For a folder or bucket, it lists the files.
     #[serde(skip_serializing_if = "Option::is_none")]
     url: Option<String>,
 }
@@ -200,49 +208,84 @@ struct Row {
 #[serde(untagged)]
 enum Subject {
     Object(Box<Object>),
-    Bucket(Box<Bucket>),
+    /// `public` says whether the folder is published. The other fields describe its bucket.
+    Folder {
+        #[serde(flatten)]
+        bucket: Box<Bucket>,
+        #[serde(skip_serializing_if = "String::is_empty")]
+        prefix: String,
+    },
 }
 
 impl PublishCommand<'_> {
-    async fn buckets(&mut self, places: &[BucketPrefix]) -> Result<(), Fault> {
-        for BucketPrefix { bucket, .. } in places {
-            let request =
-                publication_request(Method::PUT, bucket, format!("publish bucket {bucket}"));
-            let request = request.parameter_if("whole_home", self.whole_home.then_some(true));
-            let info: Bucket = request.send(self.endpoints).await?;
-            let is_scanning = info.scanning;
-            let url = self.link(&format!("public/{}/", segment(bucket)));
-            let line = self.line(&format!("bucket {bucket}"), url.as_deref());
-            self.add(Row { subject: Subject::Bucket(Box::new(info)), url }, &line);
-            self.name_stopped_drop_boxes(bucket, "").await;
-            if is_scanning {
-                self.note(
-                    "the objects are joining the catalog in the background; see `shoal bucket ls`",
-                );
+    async fn change(
+        &mut self,
+        paths: &Resolver<'_>,
+        targets: &[Target],
+        args: &PublishTargets,
+    ) -> Result<(), Fault> {
+        if self.is_public && args.recursive && !self.whole_home {
+            for target in targets {
+                if let Target::Stored(BucketPrefix { bucket, prefix }) = target
+                    && prefix.is_empty()
+                    && read_bucket(self.endpoints, bucket).await?.home
+                {
+                    return Err(Fault::new(Kind::Invalid, whole_home_refusal("publish", bucket)));
+                }
+            }
+        }
+        for target in targets {
+            match target {
+                Target::Stored(place) if args.recursive || place.is_folder() => {
+                    match (self.is_public, args.recursive) {
+                        (true, true) => self.present_files(place).await?,
+                        (true, false) => self.whole_folder(place).await?,
+                        (false, _) => self.withdraw_all(place, args).await?,
+                    }
+                }
+                Target::Stored(place) => {
+                    match set_object(self.endpoints, &name_of(place)?, self.is_public).await {
+                        Ok(info) => self.add_single(info),
+                        Err(fault) => return Err(paths.explain_at(place, fault, None).await),
+                    }
+                }
+                Target::Pin(cid) => {
+                    let info = set_pin(self.endpoints, *cid, self.is_public).await;
+                    self.add_single(info.map_err(not_pinned)?);
+                }
             }
         }
         Ok(())
     }
 
-    /// Publishes folders as a whole, including the files that are added later.
-    async fn whole_folders(&mut self, places: &[BucketPrefix]) -> Result<(), Fault> {
-        for folder in places {
-            let BucketPrefix { bucket, prefix } = folder;
-            let request = publication_request(Method::PUT, bucket, format!("publish {folder}"));
-            let info: Bucket = request.parameter("prefix", prefix).send(self.endpoints).await?;
-            if info.website {
-                self.report.warn(&format!(
-                    "bucket {bucket} is a website, whose visitors can read these files"
-                ));
-            }
-            let line = self.line(&format!("folder {folder} and its later files"), None);
-            self.add(Row { subject: Subject::Bucket(Box::new(info)), url: None }, &line);
-            self.name_stopped_drop_boxes(bucket, prefix).await;
-            let first = list_request(folder, false).parameter("limit", 1);
-            if first.send::<Listing>(self.endpoints).await.is_ok_and(|page| page.objects.is_empty())
-            {
-                self.report.warn(&format!("{folder} has no files; check its spelling"));
-            }
+    /// Publishes a folder or bucket as a whole, including the files that are added later.
+    async fn whole_folder(&mut self, folder: &BucketPrefix) -> Result<(), Fault> {
+        let BucketPrefix { bucket, prefix } = folder;
+        let request = publication_request(Method::PUT, bucket, format!("publish {folder}"));
+        let request = match prefix.is_empty() {
+            true => request.parameter_if("whole_home", self.whole_home.then_some(true)),
+            false => request.parameter("prefix", prefix),
+        };
+        let info: Bucket = request.send(self.endpoints).await?;
+        if info.website {
+            self.report.warn(&format!(
+                "bucket {bucket} is a website, whose visitors can read these files"
+            ));
+        }
+        let is_scanning = info.scanning;
+        let parts = [bucket.as_str()].into_iter().chain(prefix.split('/'));
+        let url =
+            self.link(&parts.fold("public".to_owned(), |url, it| format!("{url}/{}", segment(it))));
+        self.add_folder(folder, info, url);
+        self.name_stopped_drop_boxes(bucket, prefix).await;
+        if is_scanning {
+            self.note("the files are joining the catalog in the background; see `shoal bucket ls`");
+        }
+        let first = list_request(folder, false).parameter("limit", 1);
+        if !prefix.is_empty()
+            && first.send::<Listing>(self.endpoints).await.is_ok_and(|page| page.objects.is_empty())
+        {
+            self.report.warn(&format!("{folder} has no files; check its spelling"));
         }
         Ok(())
     }
@@ -260,22 +303,17 @@ impl PublishCommand<'_> {
         }
     }
 
-    /// Withdraws all that is public below each path, however it was published.
+    /// Withdraws all that is public below a path, however it was published.
     async fn withdraw_all(
         &mut self,
-        places: &[BucketPrefix],
+        place: &BucketPrefix,
         args: &PublishTargets,
     ) -> Result<(), Fault> {
-        for place in places {
-            let had_record = self.withdraw_records(place, args.bucket).await?;
-            // Changing an object renumbers it, so only --recursive touches the private ones.
-            if self.objects(place, args.recursive).await? == 0 && !had_record {
-                let reason = if args.folder { "nothing there is published" } else { NO_OBJECTS };
-                return Err(Fault::new(
-                    Kind::NotFound,
-                    format!("cannot unpublish {place}: {reason}"),
-                ));
-            }
+        let had_record = self.withdraw_records(place, args.bucket).await?;
+        // Changing an object renumbers it, so only --recursive touches the private ones.
+        if self.objects(place, args.recursive).await? == 0 && !had_record {
+            let reason = if args.recursive { NO_OBJECTS } else { "nothing there is published" };
+            return Err(Fault::new(Kind::NotFound, format!("cannot unpublish {place}: {reason}")));
         }
         Ok(())
     }
@@ -300,11 +338,8 @@ impl PublishCommand<'_> {
         if !(always || before.public || has_acl || before.public_folders.iter().any(overlaps)) {
             return Ok(false);
         }
-        let subject = match folder.is_bucket() {
-            true => format!("bucket {bucket}"),
-            false => format!("folder {folder} and its later files"),
-        };
-        let request = publication_request(Method::DELETE, bucket, format!("unpublish {subject}"));
+        let operation = format!("unpublish {}", subject(folder.location()));
+        let request = publication_request(Method::DELETE, bucket, operation);
         let request = request.parameter_if("prefix", (!folder.is_bucket()).then_some(prefix));
         let info: Bucket = request.send(self.endpoints).await?;
         if info.public_access && folder.is_bucket() {
@@ -312,62 +347,19 @@ impl PublishCommand<'_> {
                 "the policy of bucket {bucket} still gives anonymous clients access; see `shoal bucket policy show {bucket}`"
             ));
         }
-        let line = self.line(&subject, None);
-        self.add(Row { subject: Subject::Bucket(Box::new(info)), url: None }, &line);
+        self.add_folder(folder.location(), info, None);
         if !folder.is_bucket() {
             self.note("friends keep the copies that they have, which stop updating");
         }
         Ok(true)
     }
 
-    async fn targets(&mut self, paths: &Resolver<'_>, targets: &[Target]) -> Result<(), Fault> {
-        for target in targets {
-            let info = match target {
-                Target::Stored(location) => {
-                    match set_object(self.endpoints, &name_of(location)?, self.is_public).await {
-                        Ok(info) => info,
-                        Err(fault) => {
-                            return Err(paths
-                                .explain_at(
-                                    location,
-                                    fault,
-                                    Some(recursive(location, self.is_public)),
-                                )
-                                .await);
-                        }
-                    }
-                }
-                Target::Pin(cid) => {
-                    set_pin(self.endpoints, *cid, self.is_public).await.map_err(not_pinned)?
-                }
-            };
-            let (cid, is_still_public) = (info.cid.clone(), info.status.public_cid);
-            self.add_object(info);
-            if let Some(cid) = cid.filter(|_| is_still_public && !self.is_public) {
-                self.report.warn(&format!(
-                    "{cid} can still be downloaded by its CID, because another object or pin with the same content is published"
-                ));
-            }
+    /// Publishes the objects that are below a path now.
+    async fn present_files(&mut self, place: &BucketPrefix) -> Result<(), Fault> {
+        match self.objects(place, true).await? {
+            0 => Err(Fault::new(Kind::NotFound, format!("cannot publish {place}: {NO_OBJECTS}"))),
+            _ => Ok(()),
         }
-        Ok(())
-    }
-
-    /// Publishes the existing objects below each path.
-    async fn folders(&mut self, places: &[BucketPrefix]) -> Result<(), Fault> {
-        for BucketPrefix { bucket, .. } in places.iter().filter(|it| it.prefix.is_empty()) {
-            if !self.whole_home && read_bucket(self.endpoints, bucket).await?.home {
-                return Err(Fault::new(Kind::Invalid, whole_home_refusal("publish", bucket)));
-            }
-        }
-        for place in places {
-            if self.objects(place, true).await? == 0 {
-                return Err(Fault::new(
-                    Kind::NotFound,
-                    format!("cannot publish {place}: {NO_OBJECTS}"),
-                ));
-            }
-        }
-        Ok(())
     }
 
     /// Changes the objects at `location`, or only the public ones, and returns their number.
@@ -426,6 +418,23 @@ impl PublishCommand<'_> {
             self.add_object(info);
         }
         Ok(count)
+    }
+
+    fn add_folder(&mut self, folder: &BucketPrefix, info: Bucket, url: Option<String>) {
+        let line = self.line(&subject(folder), url.as_deref());
+        let bucket = Box::new(Bucket { public: self.is_public, ..info });
+        let subject = Subject::Folder { bucket, prefix: folder.prefix.clone() };
+        self.add(Row { subject, url }, &line);
+    }
+
+    fn add_single(&mut self, info: Object) {
+        let (cid, is_still_public) = (info.cid.clone(), info.status.public_cid);
+        self.add_object(info);
+        if let Some(cid) = cid.filter(|_| is_still_public && !self.is_public) {
+            self.report.warn(&format!(
+                "{cid} can still be downloaded by its CID, because another object or pin with the same content is published"
+            ));
+        }
     }
 
     fn add_object(&mut self, info: Object) {
@@ -492,6 +501,13 @@ impl PublishCommand<'_> {
 
     fn invalid(&self, text: &str, reason: &str) -> Fault {
         usage_fault(&format!("cannot {} {text:?}: {reason}", verb(self.is_public)))
+    }
+}
+
+fn subject(folder: &BucketPrefix) -> String {
+    match folder.prefix.is_empty() {
+        true => format!("bucket {}", folder.bucket),
+        false => format!("folder {folder} and its later files"),
     }
 }
 
