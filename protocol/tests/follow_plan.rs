@@ -4,12 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use protocol_base::{ClusterId, Prng};
 use protocol_federation::follow::{
-    ComparisonCache, Counts, Plan, Planner, RemoteFile, Step, Terms, local_files, local_versions,
+    ComparisonCache, Counts, Coverage, Plan, Planner, RemoteFile, Step, Terms, local_files,
+    local_versions,
 };
 use protocol_metadata::metadata::follows::{self, Folder, FollowOp};
 use protocol_metadata::metadata::{Actor, ObjectName, ObjectVersion, Op, query};
 
 use crate::cluster::{Applied, Cluster, name, object, root};
+
+mod exact;
 
 const OWN: ClusterId = ClusterId::from_bytes([7; 16]);
 const ORIGIN: ClusterId = ClusterId::from_bytes([8; 16]);
@@ -18,6 +21,7 @@ const ORIGIN: ClusterId = ClusterId::from_bytes([8; 16]);
 struct Catalog {
     version: (u64, u64),
     files: BTreeMap<String, RemoteFile>,
+    coverage: Coverage,
 }
 
 impl Catalog {
@@ -92,6 +96,8 @@ impl Follower {
             own_cluster: OWN,
             publishes: true,
             adopts: follows::query::adoption(state, self.id).unwrap().is_on,
+            exactness: follows::query::exactness(state, self.id).unwrap(),
+            coverage: catalog.map(|it| it.coverage).unwrap_or_default(),
             catalog: catalog.map(|it| it.version),
             used_bytes: self.used_bytes(),
             used_versions: 0,
@@ -119,6 +125,9 @@ impl Follower {
             Step::Mark { name, version, record } => FollowOp::Mark { name, version, record }.into(),
             Step::Claim { name, version, record } => {
                 FollowOp::Claim { name, version, record }.into()
+            }
+            Step::Trash { name, version, reason } => {
+                FollowOp::Trash { id: self.id, name, version, reason }.into()
             }
         };
         self.cluster.apply(Actor::System, op)

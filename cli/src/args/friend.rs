@@ -75,8 +75,8 @@ pub(crate) enum FollowCommand {
     /// Start keeping a copy of another cluster's published folder
     #[command(
         after_help = "Example: shoal follow add ann:home-admin/Photos/2024 --to Ann --max-size 50GB\n\n\
-                      The cluster updates the copy with no client running. Files that the origin deletes are kept, \
-                      and files that you change are not overwritten."
+                      The cluster updates the copy with no client running. Without --delete, files that the origin deletes \
+                      are kept. Files that you change are neither overwritten nor deleted."
     )]
     Add {
         /// Folder to follow; NAME is a friend's name or a cluster ID
@@ -98,10 +98,25 @@ pub(crate) enum FollowCommand {
         /// overwritten, or published before `shoal follow approve`
         #[arg(long)]
         adopt: bool,
+        /// Move to the trash what the origin deletes or renames
+        #[arg(long)]
+        delete: bool,
+        /// Return when the copy equals the origin's folder, or else fail
+        #[arg(long)]
+        wait: bool,
     },
     /// List followed folders and their states
-    #[command(after_help = "Example: shoal follow ls")]
-    Ls,
+    #[command(after_help = "Examples:\n  shoal follow ls\n  shoal follow ls Ann --wait\n\n\
+                      --wait asks each origin for its newest list of files. The exit status is 4 if a copy needs your \
+                      attention or still differs, and 6 if its origin does not respond.")]
+    Ls {
+        /// Only this copy's folder, or its ID
+        #[arg(value_name = "FOLLOW")]
+        follow: Option<RemotePath>,
+        /// Return when each copy equals its origin's folder, or else fail
+        #[arg(long)]
+        wait: bool,
+    },
     /// Change the size limit of a copy
     #[command(after_help = "Example: shoal follow set Ann --max-size 80GB")]
     Set {
@@ -112,7 +127,7 @@ pub(crate) enum FollowCommand {
         #[arg(long, value_name = "SIZE", value_parser = bytes)]
         max_size: u64,
     },
-    /// Accept that the origin has rewritten many files, and update them
+    /// Accept that the origin has rewritten or deleted many files, and update the copy
     #[command(after_help = "Example: shoal follow confirm Ann")]
     Confirm {
         /// The copy's folder, or its ID from `shoal follow ls`

@@ -12,7 +12,7 @@ export function listFollows(signal) {
   return request("GET", apiUrl(["follows"]), { signal });
 }
 
-/** @param {Pick<Follow, "cluster" | "from" | "to" | "max_bytes" | "publish"> & { adopt?: boolean }} body */
+/** @param {Pick<Follow, "cluster" | "from" | "to" | "max_bytes" | "publish"> & { adopt?: boolean, delete?: boolean }} body */
 export function addFollow(body) {
   return request("POST", apiUrl(["follows"]), { body });
 }

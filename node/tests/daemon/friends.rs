@@ -306,3 +306,30 @@ fn every_command_that_ends_a_publication_says_so() {
     ann.run("publish --bucket empty");
     ends("bucket rm empty", "empty");
 }
+
+#[test]
+fn an_exact_follow_equals_its_origin_when_the_wait_ends() {
+    let (ann, ben) = linked();
+    (0..12).for_each(|number| ann.put(&format!("docs/trip/raw/{number}"), &number.to_string()));
+    ben.run("follow add ann:docs/trip --to shoal://copies/ann --max-size 1MB --delete --wait");
+    let check = || {
+        assert!(ben.run("follow ls copies/ann --wait").contains("Up to date"));
+        ben.run("check ann:docs/trip shoal://copies/ann");
+    };
+    ann.run("mv -r docs/trip/raw docs/trip/clean");
+    check();
+    assert!(ben.run("ls -r --deleted copies").contains("ann/raw/11"));
+    ann.put("docs/trip/clean/0", "corrected");
+    check();
+
+    ann.run("rm -r docs/trip/clean --yes");
+    ben.fails("follow ls --wait", 4, "move 12 files to the trash");
+    ben.run("follow confirm copies/ann");
+    check();
+    ben.put("copies/ann/notes.txt", "mine");
+    ben.wait_for("follow ls", "Only here: 1 file");
+    ben.fails("follow ls --wait", 4, "differs");
+    ann.run("unpublish docs/trip");
+    ben.fails("follow ls --wait", 4, "publishes nothing");
+    assert!(ben.run("cat copies/ann/10:30/plan.txt").starts_with("plan"));
+}

@@ -24,6 +24,9 @@ pub struct AddFollow {
     /// private until `POST follows/{id}/approve`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub adopt: bool,
+    /// Whether files that the origin removes or renames go to the trash. Needs feature level 8.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub delete: bool,
 }
 
 /// Body of `PATCH follows/{id}`.
@@ -42,7 +45,7 @@ pub enum FollowState {
     UpToDate,
     /// Files are being copied.
     Behind,
-    /// The origin rewrote many files, which wait for `POST follows/{id}/confirm`.
+    /// The origin rewrote or deleted many files, which wait for `POST follows/{id}/confirm`.
     NeedsConsent,
     /// More files would exceed `max_bytes`.
     OverLimit,
@@ -88,6 +91,16 @@ pub struct FollowInfo {
     /// Number of adopted files that wait for `POST follows/{id}/approve` to be published.
     #[serde(default)]
     pub unapproved: u64,
+    /// Whether files that the origin removes or renames go to the trash.
+    #[serde(default)]
+    pub delete: bool,
+    /// Number of files whose deletion waits for `POST follows/{id}/confirm`.
+    #[serde(default)]
+    pub deletions: u64,
+    /// Whether the copy is up to date, and has no other file than the origin's. Always false below
+    /// feature level 8.
+    #[serde(default)]
+    pub equal: bool,
     #[serde(skip)]
     pub diagnosis: FollowDiagnosis,
 }

@@ -9,7 +9,7 @@ use protocol_checks::formats;
 use protocol_federation::catalog::{
     CatalogVersion, CopyRequest, CopyResponse, Digest, Entry, Head, OverlayRequest, OverlayResponse,
 };
-use protocol_federation::follow::FollowerRequest;
+use protocol_federation::follow::{FollowerRequest, MirrorRequest, MirrorResponse};
 use protocol_federation::search::{ContentRequest, ContentResponse, ContentTerms, Query};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
@@ -23,6 +23,7 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     check_content_request(Bytes::copy_from_slice(input));
     check_content_response(Bytes::copy_from_slice(input));
     check_follower_request(Bytes::copy_from_slice(input));
+    check_mirror_message(Bytes::copy_from_slice(input));
     check_copy(Bytes::copy_from_slice(input));
 });
 
@@ -73,6 +74,21 @@ fn check_follower_request(message: Bytes) {
     let request = decoded.expect("the carrier has the marker");
     let again = request.to_overlay().expect("it was within the bound");
     assert_eq!(FollowerRequest::from_overlay(&again), Ok(Some(request)));
+}
+
+fn check_mirror_message(message: Bytes) {
+    if let Ok(response) = MirrorResponse::decode(&message) {
+        let Ok(OverlayResponse::Block(again)) = response.to_overlay() else {
+            unreachable!("it was within the bound")
+        };
+        assert_eq!(MirrorResponse::decode(&again), Ok(response));
+    }
+    let cluster = ClusterId::from_bytes(*b"shoal/mirrors/01");
+    let carrier = OverlayRequest::Reconcile { cluster, message };
+    let Ok(decoded) = MirrorRequest::from_overlay(&carrier) else { return };
+    let request = decoded.expect("the carrier has the marker");
+    let again = request.to_overlay().expect("it was within the bound");
+    assert_eq!(MirrorRequest::from_overlay(&again), Ok(Some(request)));
 }
 
 fn check_content_request(message: Bytes) {

@@ -1,5 +1,7 @@
 //! `shoal follow`: manages the copies of other clusters' folders, which the peers keep current.
 
+use std::time::Duration;
+
 use cli_base::failure::Failure;
 use cli_base::output::{self, bytes_text};
 use cli_base::target::{RemotePath, segment, split_cluster};
@@ -10,9 +12,11 @@ use protocol_base::{Fault, Kind};
 use reqwest::Method;
 
 use crate::args::friend::FollowCommand;
-use crate::common::audience;
+use crate::common::{audience, suggest};
 use crate::paths::{Resolver, Use};
 use crate::render::listing;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(crate) async fn run(
     paths: &Resolver<'_>,
@@ -21,7 +25,7 @@ pub(crate) async fn run(
 ) -> Result<(), Failure> {
     let endpoints = paths.endpoints;
     let request = match command {
-        FollowCommand::Add { from, to, max_size, publish, audience, adopt } => {
+        FollowCommand::Add { from, to, max_size, publish, audience, adopt, delete, .. } => {
             let origin = split_cluster(&from.bucket).filter(|(_, bucket)| !bucket.is_empty());
             let Some((cluster, bucket)) = origin else {
                 let detail = format!(
@@ -40,11 +44,19 @@ pub(crate) async fn run(
                 max_bytes: *max_size,
                 publish: *publish,
                 adopt: *adopt,
+                delete: *delete,
             })
         }
-        FollowCommand::Ls => {
-            let list = fetch(endpoints).await?;
-            return if json { output::json(&list) } else { table(&list.follows) };
+        FollowCommand::Ls { follow, wait } => {
+            let mut list = match follow {
+                Some(follow) => FollowList { follows: vec![find(paths, follow).await?] },
+                None => fetch(endpoints).await?,
+            };
+            for follow in list.follows.iter_mut().filter(|_| *wait) {
+                *follow = Box::pin(settled(endpoints, follow)).await?;
+            }
+            if json { output::json(&list) } else { table(&list.follows) }?;
+            return if *wait { require_equal(&list.follows) } else { Ok(()) };
         }
         FollowCommand::Set { follow, max_size } => {
             let path = path(&find(paths, follow).await?);
@@ -82,8 +94,49 @@ pub(crate) async fn run(
             return output::line(&output::plain(&line));
         }
     };
-    let follow: FollowInfo = request.send(endpoints).await?;
-    if json { output::json(&follow) } else { table(&[follow]) }
+    let mut follows: [FollowInfo; 1] = [request.send(endpoints).await?];
+    let waits = matches!(command, FollowCommand::Add { wait: true, .. });
+    if waits {
+        follows[0] = Box::pin(settled(endpoints, &follows[0])).await?;
+    }
+    if json { output::json(&follows[0]) } else { table(&follows) }?;
+    if waits { require_equal(&follows) } else { Ok(()) }
+}
+
+/// Waits until the copy has all of the origin's newest catalog, or stops short of that.
+#[expect(clippy::disallowed_methods, reason = "the client is not simulated")]
+async fn settled(endpoints: &Endpoints, follow: &FollowInfo) -> Result<FollowInfo, Fault> {
+    let is_working =
+        |it: &FollowInfo| matches!(it.state, FollowState::Checking | FollowState::Behind);
+    let operation = format!("compare {} with its origin", follow.to);
+    loop {
+        let check = ApiRequest::write(Method::POST, format!("{}/check", path(follow)), &operation);
+        let checked: FollowInfo = check.send(endpoints).await?;
+        if !is_working(&checked) {
+            return Ok(checked);
+        }
+        // Only the cluster is asked meanwhile, which costs the origin nothing.
+        loop {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            let follows = fetch(endpoints).await?.follows;
+            if !follows.iter().any(|it| it.id == follow.id && is_working(it)) {
+                break;
+            }
+        }
+    }
+}
+
+fn require_equal(follows: &[FollowInfo]) -> Result<(), Failure> {
+    let Some(follow) = follows.iter().find(|it| !it.equal) else {
+        let none = || Fault::new(Kind::NotFound, "no folders are followed").into();
+        return if follows.is_empty() { Err(none()) } else { Ok(()) };
+    };
+    let FollowInfo { id, cluster, from, to, message, .. } = follow;
+    let mut detail = format!("{to} differs from {cluster}:{from}. {message}");
+    if follow.state == FollowState::NeedsConsent {
+        detail += &format!(" To confirm, run `{}`", suggest::command(&["follow", "confirm", id]));
+    }
+    Err(Fault::new(Kind::Conflict, detail).into())
 }
 
 pub(crate) async fn fetch(endpoints: &Endpoints) -> Result<FollowList, Fault> {
@@ -116,10 +169,12 @@ fn path(follow: &FollowInfo) -> String {
 
 fn table(follows: &[FollowInfo]) -> Result<(), Failure> {
     let row = |follow: &FollowInfo| {
+        let exact = if follow.delete { " [exact]" } else { "" };
+        let published = if follow.publish { " [published]" } else { "" };
         [
             follow.id.clone(),
             format!("{}:{}", follow.cluster, follow.from),
-            format!("{}{}", follow.to, if follow.publish { " [published]" } else { "" }),
+            format!("{}{exact}{published}", follow.to),
             format!("{} of {}", bytes_text(follow.used_bytes), bytes_text(follow.max_bytes)),
             follow.message.clone(),
         ]

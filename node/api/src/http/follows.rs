@@ -24,6 +24,7 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
     OpenApiRouter::new()
         .routes(routes!(list, add))
         .routes(routes!(set, remove))
+        .routes(routes!(check))
         .routes(routes!(confirm))
         .routes(routes!(approve))
 }
@@ -73,7 +74,17 @@ async fn set(
     describe(&api, &caller, id).await
 }
 
-/// Accepts that the origin has rewritten many files.
+/// Asks the origin for its newest catalog, and compares the copy with that.
+///
+/// The state is `checking` or `behind` until the copy has caught up. Needs feature level 8.
+#[utoipa::path(post, path = "/api/v1/follows/{id}/check",
+    responses((status = 200, body = api::FollowInfo), (status = 503, body = api::Problem)))]
+async fn check(State(api): State<Arc<Api>>, caller: Caller, Path(id): Path<String>) -> Described {
+    let user = (!caller.is_admin()).then_some(&caller.user().name);
+    Ok(Json(Box::pin(api.node.check_follow(user, id_of(&id, "a follow")?)).await?))
+}
+
+/// Accepts that the origin has rewritten or deleted many files.
 #[utoipa::path(post, path = "/api/v1/follows/{id}/confirm", responses((status = 200, body = api::FollowInfo)))]
 async fn confirm(
     State(api): State<Arc<Api>>,

@@ -86,6 +86,7 @@ export async function followDialog(origin, from) {
         ${checkbox(`Publish my copy${audience}`, "publish", publishes)}
       </div>
       ${publishes ? audienceField() : nothing}
+      ${checkbox("Move files that the owner deletes to my trash", "delete", false)}
       ${checkbox("Start from files that are already in that folder", "adopt", false)}
     </div>`;
   }
@@ -96,7 +97,7 @@ export async function followDialog(origin, from) {
     body: () =>
       html`<p>
           Shoal will copy <b>${userText(baseName(from))}</b> and keep the copy up to date, even when
-          this page is closed. You keep files that the owner deletes.
+          this page is closed.
         </p>
         ${loaded(total, "the folder's size", form)}`,
     async submit(value, signal) {
@@ -107,8 +108,8 @@ export async function followDialog(origin, from) {
       if (options.publish) await settleAudience(value, signal);
       const home = homeBucket() || (await createHome());
       to = `${home}/${names.join("/")}/`;
-      const adopt = Boolean(value("adopt"));
-      await addFollow({ cluster: origin.cluster_id, from, to, adopt, ...options });
+      const choices = { adopt: Boolean(value("adopt")), delete: Boolean(value("delete")) };
+      await addFollow({ cluster: origin.cluster_id, from, to, ...choices, ...options });
     },
   });
   closed.abort();
@@ -136,11 +137,15 @@ export function consentDialog(follow) {
     danger: true,
     body: () =>
       html`<p>
-          <b>${userText(originName(follow))}</b> has replaced many files in
+          <b>${userText(originName(follow))}</b> has
+          ${follow.deletions ? "removed or replaced" : "replaced many"} files in
           <b>${userText(baseName(follow.from))}</b>. A mistake or ransomware can cause that, so ask
           the owner or <a href=${original}>open some of their files</a> first.
         </p>
-        <p>If you accept, Shoal replaces your copies and keeps them as older versions.</p>`,
+        <p>
+          If you accept, Shoal replaces your copies and keeps them as older versions.
+          ${follow.deletions ? `It moves ${count(follow.deletions, "file")} to the trash.` : nothing}
+        </p>`,
     submit: () => confirmFollow(follow),
   });
 }

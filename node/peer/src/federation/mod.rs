@@ -65,14 +65,16 @@ pub(crate) use copy_server::{provide_copies, serve_member};
 pub(crate) use fetch::{fetch, fetch_block};
 pub use friends::reply_hash;
 pub use friends::{FriendLink, FriendStatus, NameRecord, Survey, UNPUNCHED_ADVICE};
-pub(crate) use friends::{NOTICE_INTERVAL, date_of, is_published_by, send_notice};
+pub(crate) use friends::{
+    NOTICE_INTERVAL, coverage_by, date_of, is_published_by, newest_version, send_notice,
+};
 pub(crate) use friends::{contact_friend, new_ticket, own_contacts, redeem, run_friends};
 pub(crate) use import::{ImportOptions, ImportTarget, import};
 pub(crate) use metrics::FederationMetrics;
 pub(crate) use provide::provide;
 pub(crate) use registry::run_registry;
 pub(crate) use saved_contacts::keep_contacts;
-pub(crate) use server::{PublicSearch, serve};
+pub(crate) use server::{FolderCoverage, PublicSearch, serve};
 
 use node_services::index::Index;
 

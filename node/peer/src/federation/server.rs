@@ -19,11 +19,12 @@ use protocol_base::{Cid, Fault, Kind, PeerId, TokenBucket};
 use protocol_federation::catalog::{
     CopyRequest, Head, OverlayRequest, OverlayResponse, RemainingEntries, SignedEntry, Tally,
 };
-use protocol_federation::follow::FollowerRequest;
+use protocol_federation::follow::{Coverage, FollowerRequest, MirrorRequest, MirrorResponse};
 use protocol_federation::search::{ContentRequest, Query};
 use protocol_federation::text::Text;
+use protocol_metadata::metadata::follows::Folder;
 use protocol_metadata::metadata::friends::{Audience, query as friends_query};
-use protocol_metadata::metadata::{Source, query};
+use protocol_metadata::metadata::{ObjectKey, Source, query};
 use tokio::sync::{Semaphore, mpsc};
 use tracing::debug;
 
@@ -66,6 +67,15 @@ pub(crate) trait PublicSearch: Clone + Send + Sync + 'static {
 
     /// Returns the cached text of `root`. The caller must have checked that the root is public.
     fn text(&self, root: Cid) -> impl Future<Output = Result<Option<Text>, Fault>> + Send;
+}
+
+/// Answers [`MirrorRequest::Coverage`]. Implemented by `follow`, which depends on this module.
+pub(crate) trait FolderCoverage: Clone + Send + Sync + 'static {
+    fn coverage(
+        &self,
+        folder: Folder,
+        unlisted: Option<ObjectKey>,
+    ) -> impl Future<Output = Result<Coverage, Fault>> + Send;
 }
 
 /// The capacity that either all friends or all strangers share.
@@ -118,6 +128,7 @@ pub(crate) async fn serve<E: Env>(
     context: FederationContext<E>,
     catalogs: Catalogs,
     search: impl PublicSearch,
+    folders: impl FolderCoverage,
     mut requests: mpsc::Receiver<GuestRequest>,
 ) {
     let for_friends = Capacity::new(None);
@@ -134,12 +145,13 @@ pub(crate) async fn serve<E: Env>(
         };
         let context = context.clone();
         let catalogs = catalogs.clone();
-        let search = search.clone();
+        let services = (search.clone(), folders.clone());
         context.env.clone().spawn("catalog.answer", async move {
             context.metrics.requests.inc();
             let result = match OverlayRequest::decode(&payload) {
                 Ok(question) => {
-                    Box::pin(respond(&context, &catalogs, &search, &capacity, from, question)).await
+                    Box::pin(respond(&context, &catalogs, &services, &capacity, from, question))
+                        .await
                 }
                 Err(err) => {
                     debug!(peer = %from, %err, "cannot decode request from remote cluster");
@@ -162,7 +174,7 @@ pub(crate) async fn serve<E: Env>(
 async fn respond<E: Env>(
     context: &FederationContext<E>,
     catalogs: &Catalogs,
-    search: &impl PublicSearch,
+    services: &(impl PublicSearch, impl FolderCoverage),
     capacity: &Capacity,
     from: PeerId,
     question: OverlayRequest,
@@ -185,7 +197,7 @@ async fn respond<E: Env>(
         return Ok(OverlayResponse::NotFound);
     }
     let requester = Requester { peer: from, is_friend };
-    let response = dispatch(context, catalogs, search, capacity, requester, question).await?;
+    let response = dispatch(context, catalogs, services, capacity, requester, question).await?;
     // The response may hold what was published after the audience was narrowed.
     Ok(if is_invited || context.is_open().await { response } else { OverlayResponse::NotFound })
 }
@@ -199,7 +211,7 @@ struct Requester {
 async fn dispatch<E: Env>(
     context: &FederationContext<E>,
     catalogs: &Catalogs,
-    search: &impl PublicSearch,
+    (search, folders): &(impl PublicSearch, impl FolderCoverage),
     capacity: &Capacity,
     Requester { peer: from, is_friend }: Requester,
     question: OverlayRequest,
@@ -218,6 +230,18 @@ async fn dispatch<E: Env>(
         .map_err(|error| Fault::new(Kind::Invalid, error.to_string()))?;
     if let Some(request) = follower_request {
         return Box::pin(friends::respond_to_follower(context, catalogs, from, request)).await;
+    }
+    let mirror_request = MirrorRequest::from_overlay(&question)
+        .map_err(|error| Fault::new(Kind::Invalid, error.to_string()))?;
+    if let Some(request) = mirror_request {
+        let response = match request {
+            MirrorRequest::Coverage { folder, unlisted } => {
+                MirrorResponse::Coverage(Box::pin(folders.coverage(folder, unlisted)).await?)
+            }
+        };
+        return response
+            .to_overlay()
+            .map_err(|error| Fault::new(Kind::Internal, error.to_string()));
     }
     let content_request = ContentRequest::from_overlay(&question)
         .map_err(|error| Fault::new(Kind::Invalid, error.to_string()))?;

@@ -39,6 +39,38 @@ impl Extension for GetFollowReports {
     }
 }
 
+/// Like [`GetFollowReports`], with each report's `comparison`. Needs feature level 8.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct GetFullFollowReports;
+
+impl Extension for GetFullFollowReports {
+    const KIND: u8 = 145;
+    type Response = BTreeMap<u64, Report>;
+
+    fn encode(&self) -> Result<Bytes, FormatError> {
+        Ok(Bytes::new())
+    }
+
+    fn decode(_: Bytes) -> Result<Self, FormatError> {
+        Ok(Self)
+    }
+
+    fn encode_response(reports: &Self::Response) -> Result<Bytes, FormatError> {
+        let rows =
+            Vec::from_iter(reports.iter().map(|(id, report)| (id, report, report.comparison)));
+        encode(RESPONSE_NAME, &rows, RESPONSE_BYTES_MAX)
+    }
+
+    fn decode_response(body: &[u8]) -> Result<Self::Response, FormatError> {
+        let rows: Vec<(u64, Report, _)> = decode(RESPONSE_NAME, body, RESPONSE_BYTES_MAX)?;
+        let join = |(id, mut report, comparison): (u64, Report, _)| {
+            report.comparison = comparison;
+            (id, report)
+        };
+        Ok(rows.into_iter().map(join).collect())
+    }
+}
+
 /// Asks what the job with this id must fetch and commit. The response is `None` if the job was cancelled.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct GetImport(pub(crate) u64);

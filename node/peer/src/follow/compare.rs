@@ -8,11 +8,11 @@ use node_services::meta::Freshness;
 use node_services::meta::walk_pacer::WalkPacer;
 use protocol_base::{Cid, Fault, Kind, WallTime};
 use protocol_federation::follow::{
-    ComparisonCache, Page, Plan, Planner, RANGE_ROWS, RemoteFile, Terms, local_files,
+    ComparisonCache, Coverage, Page, Plan, Planner, RANGE_ROWS, RemoteFile, Terms, local_files,
     local_versions,
 };
 use protocol_federation::search::Backlog;
-use protocol_metadata::metadata::follows::{Adoption, Folder, Follow};
+use protocol_metadata::metadata::follows::{Adoption, Exactness, Folder, Follow};
 use protocol_metadata::metadata::{ContentType, ListQuery, ObjectKey, Source};
 
 use super::Follows;
@@ -24,9 +24,18 @@ pub(super) struct Inputs {
     pub(super) follow: Follow,
     pub(super) publishes: bool,
     pub(super) adoption: Adoption,
+    pub(super) exactness: Option<Exactness>,
     pub(super) expects_publication: bool,
     /// The epoch and sequence of the last complete catalog.
     pub(super) catalog: Option<(u64, u64)>,
+}
+
+impl Inputs {
+    /// Copies the counters that every import or deletion changes. They alone need no new plan.
+    pub(super) fn take_counts_of(&mut self, newer: &Self) {
+        self.follow.written_bytes = newer.follow.written_bytes;
+        self.exactness = self.exactness.map(|older| newer.exactness.unwrap_or(older));
+    }
 }
 
 /// The last comparison, from which the next one continues.
@@ -53,8 +62,8 @@ impl Baseline {
             return None;
         };
         // Every other input can change the outcome for any file.
-        before.follow.written_bytes = inputs.follow.written_bytes;
         before.expects_publication = inputs.expects_publication;
+        before.take_counts_of(inputs);
         before.catalog = inputs.catalog;
         if before != *inputs || old.0 != new.0 || old > new {
             return None;
@@ -82,7 +91,10 @@ impl<E: Env> Follows<E> {
     /// Compares the gaps in `cache`, and returns the plan for the whole folder.
     pub(super) async fn compare(
         &self,
-        Inputs { follow, publishes, adoption, catalog, .. }: Inputs,
+        (Inputs { follow, publishes, adoption, exactness, catalog, .. }, coverage): (
+            Inputs,
+            Coverage,
+        ),
         snapshot: Option<CatalogSnapshot>,
         mut cache: ComparisonCache,
         postponed: BTreeSet<ObjectKey>,
@@ -104,6 +116,8 @@ impl<E: Env> Follows<E> {
             own_cluster: self.cluster,
             publishes,
             adopts: adoption.is_on,
+            exactness,
+            coverage,
             catalog,
             used_bytes,
             used_versions,

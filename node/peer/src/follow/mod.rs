@@ -8,9 +8,11 @@
 mod calls;
 mod changes;
 mod compare;
+mod coverage;
 mod jobs;
 mod publication;
 mod report;
+mod steps;
 mod task;
 mod verify;
 
@@ -26,12 +28,12 @@ use parking_lot::{Mutex, MutexGuard};
 use protocol_base::wire::Class;
 use protocol_base::{ClusterId, Fault, Kind, PeerId};
 use protocol_federation::follow::Import;
-use protocol_metadata::metadata::Effect;
 use protocol_metadata::metadata::follows::query;
+use protocol_metadata::metadata::{self, Effect, FeatureLevel};
 
 use crate::federation::{Catalogs, FederationContext};
 
-pub(crate) use calls::{GetFollowReports, GetImport};
+pub(crate) use calls::{GetFollowReports, GetFullFollowReports, GetImport};
 pub(crate) use report::Report;
 
 /// How often the coordinator looks for a changed follow, catalog or leader.
@@ -126,8 +128,16 @@ impl<E: Env> Follows<E> {
         if leader == self.context.peers.view().own() {
             return self.serve_reports();
         }
-        let rpc = &self.context.objects.rpc;
-        rpc.call(leader, Class::Control, GetFollowReports, REQUEST_TIMEOUT).await
+        let FederationContext { meta, objects, .. } = &self.context;
+        let (rpc, class) = (&objects.rpc, Class::Control);
+        let mut reports = match meta.read(Freshness::Local, metadata::query::level).await? {
+            level if level < FeatureLevel::MIRRORS => {
+                rpc.call(leader, class, GetFollowReports, REQUEST_TIMEOUT).await?
+            }
+            _ => rpc.call(leader, class, GetFullFollowReports, REQUEST_TIMEOUT).await?,
+        };
+        reports.values_mut().for_each(|report| report.withdraw_if_outdated(&self.catalogs));
+        Ok(reports)
     }
 
     /// Returns what a job must fetch and commit, unless the coordinator no longer wants it.
@@ -139,10 +149,12 @@ impl<E: Env> Follows<E> {
         rpc.call(coordinator, Class::Control, GetImport(id), REQUEST_TIMEOUT).await
     }
 
-    /// Serves [`GetFollowReports`].
+    /// Serves [`GetFollowReports`] and [`GetFullFollowReports`].
     pub(crate) fn serve_reports(&self) -> Result<BTreeMap<u64, Report>, Fault> {
         self.check_federation()?;
-        Ok(self.state().reports.clone())
+        let mut reports = self.state().reports.clone();
+        reports.values_mut().for_each(|report| report.withdraw_if_outdated(&self.catalogs));
+        Ok(reports)
     }
 
     /// Serves [`GetImport`].

@@ -1,13 +1,14 @@
 //! Describes the state of a follow, and what the user should do about it.
 
 use protocol_api::{FollowDiagnosis, FollowState};
-use protocol_base::Fault;
-use protocol_federation::catalog::Reachability;
-use protocol_federation::follow::Counts;
+use protocol_base::{ClusterId, Fault};
+use protocol_federation::catalog::{CatalogVersion, Reachability};
+use protocol_federation::follow::{Counts, Coverage};
 use protocol_metadata::metadata::follows::{Adoption, Consent, Follow, StallCause};
 use serde::{Deserialize, Serialize};
 
 use super::compare::Inputs;
+use crate::federation::Catalogs;
 
 const CHECKING: &str = "Comparing the copy with the origin.";
 const UNPUBLISHED: &str = "The origin publishes nothing in this folder. It may have been renamed, emptied or unpublished.";
@@ -27,6 +28,7 @@ pub(super) struct Progress {
     /// The origin's last response about the folder's publication, and whether a newer one is awaited.
     pub(super) has_publication_ended: bool,
     pub(super) awaits_publication_check: bool,
+    pub(super) coverage: Coverage,
     /// Whether the stored catalog has all that the origin has announced since this peer started.
     pub(super) has_latest_catalog: bool,
     /// What the origin's last announcement shows to be wrong.
@@ -48,6 +50,19 @@ pub(crate) struct Report {
     pub(crate) pending: u64,
     pub(crate) local_edits: u64,
     pub(crate) details: Details,
+    /// Members below feature level 8 do not send this.
+    #[serde(skip)]
+    pub(crate) comparison: Option<Comparison>,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Comparison {
+    origin: ClusterId,
+    is_exact: bool,
+    /// Files that are only here, only at the origin for good, or different.
+    differences: u64,
+    unpublished: u64,
+    pub(crate) removals_awaiting_consent: u64,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -69,12 +84,60 @@ impl Report {
     }
 
     /// Withdraws a state that predates the user's last change to `follow`.
-    pub(crate) fn for_settings(self, follow: &Follow, adoption: Adoption) -> Self {
+    pub(crate) fn for_settings(
+        mut self,
+        follow: &Follow,
+        adoption: Adoption,
+        is_exact: bool,
+    ) -> Self {
         let current = ((follow.max_bytes, follow.consent, follow.publish), adoption);
-        if self.settings.is_none_or(|it| (it, self.details.adoption) == current) {
-            return self;
+        if self.settings.is_some_and(|it| (it, self.details.adoption) != current)
+            || self.comparison.is_some_and(|it| it.is_exact != is_exact)
+        {
+            self.withdraw();
         }
-        Self { state: FollowState::Checking, message: CHECKING.to_owned(), ..self }
+        self
+    }
+
+    /// Withdraws "up to date" if this peer has heard of a later catalog than the compared one.
+    pub(super) fn withdraw_if_outdated(&mut self, catalogs: &Catalogs) {
+        if self.state == FollowState::UpToDate
+            && self
+                .comparison
+                .is_some_and(|it| catalogs.has_heard_beyond(it.origin, self.version()))
+        {
+            self.withdraw();
+        }
+    }
+
+    /// Withdraws a state that the origin has just contradicted by announcing the version `newest`.
+    pub(crate) fn withdraw_unless_about(&mut self, newest: CatalogVersion) {
+        // A newer catalog does not remove an obstacle such as a wrong clock.
+        let is_blocked = self.state == FollowState::Failed
+            && self.pending == 0
+            && self.details.diagnosis.cause != Some(StallCause::Unpublished);
+        let is_final = is_blocked || self.state == FollowState::Behind;
+        if !is_final && (self.version() != newest || self.state == FollowState::OriginSilent) {
+            self.withdraw();
+        }
+    }
+
+    fn withdraw(&mut self) {
+        (self.state, self.message) = (FollowState::Checking, CHECKING.to_owned());
+    }
+
+    fn version(&self) -> CatalogVersion {
+        let (epoch, sequence) = self.catalog.unwrap_or_default();
+        CatalogVersion { epoch, sequence }
+    }
+
+    /// Returns whether the copy has the origin's files and no others.
+    pub(crate) fn is_equal(&self) -> bool {
+        self.state == FollowState::UpToDate && self.comparison.is_some_and(|it| it.differences == 0)
+    }
+
+    pub(super) fn publishes_all(&self) -> bool {
+        self.is_equal() && self.comparison.is_some_and(|it| it.unpublished == 0)
     }
 }
 
@@ -94,7 +157,11 @@ impl Progress {
             );
         }
         for (count, label) in [
-            (counts.withdrawn, "Kept, but no longer published by the origin"),
+            (
+                counts.withdrawn - counts.removals_awaiting_consent,
+                "Kept, but no longer published by the origin",
+            ),
+            (counts.added, "Only here"),
             (counts.unapproved, "Adopted, and private until you approve"),
             (
                 counts.own,
@@ -127,13 +194,45 @@ impl Progress {
             pending: counts.pending + counts.awaiting_consent + counts.over_limit,
             local_edits: counts.local_edits,
             details: Details { diagnosis, unapproved: counts.unapproved, adoption },
+            comparison: inputs.map(|it| Comparison {
+                origin: it.follow.origin,
+                is_exact: it.exactness.is_some(),
+                differences: counts.withdrawn + counts.added + counts.own + counts.local_edits,
+                unpublished: counts.unpublished,
+                removals_awaiting_consent: counts.removals_awaiting_consent,
+            }),
         }
+    }
+
+    /// Returns whether an exact follow has copies that the origin no longer lists.
+    pub(super) fn has_unlisted(&self) -> bool {
+        self.counts.withdrawn > 0 && self.compared.as_ref().is_some_and(|it| it.exactness.is_some())
+    }
+
+    /// Says what waits for the user's consent, if anything does.
+    fn request_for_consent(&self) -> Option<String> {
+        let Counts { awaiting_consent, removals_awaiting_consent: removals, .. } = self.counts;
+        let (cause, action) = match (awaiting_consent, removals) {
+            (0, 0) => return None,
+            (_, 0) => ("rewrote many files", format!("replace {}", files(awaiting_consent))),
+            (0, _) => (
+                "no longer lists some files, which it may have lost or made private",
+                format!("move {} to the trash", files(removals)),
+            ),
+            (_, _) => (
+                "rewrote many files, and no longer lists others",
+                format!("replace {} and move {removals} to the trash", files(awaiting_consent)),
+            ),
+        };
+        Some(format!(
+            "The origin {cause}. Ask its owner whether that was intended, and then confirm to {action}."
+        ))
     }
 
     /// Returns the cause that the origin is told. It does not change while a comparison is due.
     pub(super) fn stall_cause(&self) -> Option<StallCause> {
         let has_compared = self.compared.as_ref().is_some_and(|it| it.catalog.is_some());
-        if self.counts.awaiting_consent > 0 {
+        if self.counts.awaiting_consent + self.counts.removals_awaiting_consent > 0 {
             Some(StallCause::NeedsConsent)
         } else if self.obstacle.is_some() {
             self.obstacle
@@ -145,14 +244,8 @@ impl Progress {
     }
 
     fn state(&self, is_copying: bool) -> (FollowState, String) {
-        let Counts { current, pending, awaiting_consent, over_limit, local_edits, .. } =
-            self.counts;
-        if awaiting_consent > 0 {
-            let message = format!(
-                "The origin rewrote many files. Ask its owner whether that was intended, and then \
-                 confirm to replace {}.",
-                files(awaiting_consent)
-            );
+        let Counts { current, pending, over_limit, local_edits, .. } = self.counts;
+        if let Some(message) = self.request_for_consent() {
             (FollowState::NeedsConsent, message)
         } else if self.obstacle == Some(StallCause::Clock) {
             let message = "The origin's clock and this cluster's differ so much that its changes are ignored.";
@@ -177,12 +270,16 @@ impl Progress {
             (FollowState::Behind, format!("Updating {}.", files(pending)))
         } else if self.is_outdated || is_copying || !self.has_latest_catalog {
             (FollowState::Checking, CHECKING.to_owned())
+        } else if self.coverage == Coverage::Filling {
+            (FollowState::Checking, "The origin is still adding or moving files.".to_owned())
         } else if !self.is_listed {
             (FollowState::Failed, UNPUBLISHED.to_owned())
         } else if self.awaits_publication_check {
             (FollowState::Checking, CHECKING.to_owned())
         } else if self.has_publication_ended {
             (FollowState::Failed, PUBLICATION_ENDED.to_owned())
+        } else if self.has_unlisted() {
+            (FollowState::Checking, CHECKING.to_owned())
         } else if over_limit > 0 {
             let message = format!(
                 "The size limit leaves no room for {}. Raise it, or remove old versions.",

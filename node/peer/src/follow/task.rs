@@ -15,17 +15,17 @@ use protocol_base::{Cid, Fault, Instant, Kind};
 use protocol_federation::catalog::Reachability;
 use protocol_federation::follow::{Import, Plan, Stall, Step};
 use protocol_metadata::metadata::accounts::{self, AccountRefusal, AccountState};
-use protocol_metadata::metadata::follows::{Adoption, Follow, FollowOp, StallCause, query};
-use protocol_metadata::metadata::{Actor, ObjectKey, Source};
+use protocol_metadata::metadata::follows::{Adoption, Follow, StallCause, query};
+use protocol_metadata::metadata::{ObjectKey, Source};
 use tracing::debug;
 
 use super::changes::LocalChanges;
 use super::compare::{Baseline, Inputs};
 use super::publication::PublicationCheck;
 use super::report::Progress;
+use super::steps::{StepOutcome, run_step};
 use super::{Follows, POLL_INTERVAL};
 use crate::federation::{FederationContext, NOTICE_INTERVAL, send_notice};
-use crate::objects::{new_request, propose};
 
 /// Steps in flight. Imports beyond one peer's slots are there to be stolen.
 const RUNNING_MAX: usize = 32;
@@ -45,12 +45,6 @@ const IDLE_FACTOR: u32 = 1_000;
 const IDLE_INTERVAL_MAX: Duration = Duration::from_hours(24);
 
 type Ended = (ObjectKey, Result<StepOutcome, Fault>);
-
-enum StepOutcome {
-    Imported { bytes: u64 },
-    Recorded,
-    Unequal { roots: (Cid, Cid) },
-}
 
 struct FollowTask<E: Env> {
     follows: Follows<E>,
@@ -97,6 +91,7 @@ pub(super) async fn run<E: Env>(follows: Follows<E>, work: Work, follow: Follow)
             follow,
             publishes: false,
             adoption: Adoption::default(),
+            exactness: None,
             expects_publication: false,
             catalog: None,
         },
@@ -160,6 +155,7 @@ impl<E: Env> FollowTask<E> {
             let inputs = Inputs {
                 publishes: query::publishes(state, &follow)?,
                 adoption: query::adoption(state, id)?,
+                exactness: query::exactness(state, id)?,
                 expects_publication: query::expects_publication(state, id)?,
                 follow,
                 catalog,
@@ -205,6 +201,12 @@ impl<E: Env> FollowTask<E> {
         if let Some(has_ended) = publication.has_ended {
             progress.has_publication_ended = has_ended;
         }
+        // A request for consent stays while the origin is asked again.
+        let is_asking = progress.counts.removals_awaiting_consent > 0;
+        let coverage = publication.coverage.or(is_asking.then_some(progress.coverage));
+        let coverage = coverage.unwrap_or_default();
+        progress.is_outdated |= coverage != progress.coverage && progress.has_unlisted();
+        progress.coverage = coverage;
     }
 
     fn notify_origin(&mut self, cause: Option<StallCause>) {
@@ -239,8 +241,7 @@ impl<E: Env> FollowTask<E> {
             self.progress.has_latest_catalog =
                 stored.is_latest && announced.is_some_and(|it| it.is_met_by(stored.version));
         }
-        // Every import raises this counter, which alone needs no new plan.
-        self.inputs.follow.written_bytes = follow.written_bytes;
+        self.inputs.take_counts_of(&inputs);
         if inputs != self.inputs || reach != self.progress.reach {
             self.inputs = inputs;
             self.publication = PublicationCheck::default();
@@ -274,7 +275,7 @@ impl<E: Env> FollowTask<E> {
         let is_full = cache.is_none();
         let mut pacer = meta.walk_pacer();
         let comparison = self.follows.compare(
-            self.inputs.clone(),
+            (self.inputs.clone(), self.progress.coverage),
             self.snapshot.clone(),
             cache.unwrap_or_default(),
             &self.running_keys | &self.failed,
@@ -333,13 +334,16 @@ impl<E: Env> FollowTask<E> {
             let key = match &step {
                 Step::Import(import) => import.copy.name.key.clone(),
                 Step::Verify(candidate) => candidate.name.key.clone(),
-                Step::Mark { name, .. } | Step::Claim { name, .. } => name.key.clone(),
+                Step::Mark { name, .. } | Step::Claim { name, .. } | Step::Trash { name, .. } => {
+                    name.key.clone()
+                }
             };
             self.running_keys.insert(key.clone());
             if is_large(&step) {
                 self.running_large.insert(key.clone());
             }
-            let running = run_step(self.follows.clone(), self.work.clone(), step);
+            let follow = self.inputs.follow.clone();
+            let running = run_step(self.follows.clone(), self.work.clone(), follow, step);
             let (running, handle) = running.map(move |result| (key, result)).remote_handle();
             self.follows.context.env.spawn("follow.step", running);
             self.running.push(handle);
@@ -354,6 +358,10 @@ impl<E: Env> FollowTask<E> {
         match result {
             Ok(StepOutcome::Unequal { roots }) => {
                 self.unequal.insert(roots);
+            }
+            Ok(StepOutcome::Spared) => {
+                self.small_steps.retain(|step| !matches!(step, Step::Trash { .. }));
+                self.publication = PublicationCheck::default();
             }
             Ok(outcome) => {
                 self.retry_delay = RETRY_MIN;
@@ -391,29 +399,4 @@ impl<E: Env> FollowTask<E> {
 fn is_large(step: &Step) -> bool {
     matches!(step, Step::Verify(_))
         || matches!(step, Step::Import(import) if import.copy.content.size >= LARGE_BYTES)
-}
-
-async fn run_step<E: Env>(
-    follows: Follows<E>,
-    work: Work,
-    step: Step,
-) -> Result<StepOutcome, Fault> {
-    let op = match step {
-        Step::Import(import) => {
-            let bytes = import.copy.content.size;
-            return follows.submit(&work, *import).await.map(|()| StepOutcome::Imported { bytes });
-        }
-        Step::Verify(candidate) => {
-            if !Box::pin(follows.has_equal_bytes(candidate.roots)).await? {
-                return Ok(StepOutcome::Unequal { roots: candidate.roots });
-            }
-            candidate.claim
-        }
-        Step::Mark { name, version, record } => FollowOp::Mark { name, version, record },
-        Step::Claim { name, version, record } => FollowOp::Claim { name, version, record },
-    };
-    let request = new_request(&follows.context.env);
-    propose(&follows.context.meta, request, op.into(), Actor::System)
-        .await
-        .map(|_| StepOutcome::Recorded)
 }

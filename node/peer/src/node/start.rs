@@ -223,7 +223,8 @@ impl<E: Env> Node<E> {
         env.spawn("catalog.keep", registry);
         let index =
             PublicIndex { context: self.subsystems.search.clone(), search: (*self.search).clone() };
-        let server = federation::serve(context.clone(), catalogs.clone(), index, requests);
+        let follows = (*self.follows).clone();
+        let server = federation::serve(context.clone(), catalogs.clone(), index, follows, requests);
         env.spawn("catalog.answer", server);
         Ok(())
     }

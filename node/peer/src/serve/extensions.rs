@@ -12,7 +12,7 @@ use protocol_base::{Fault, Kind};
 
 use super::{Joined, PeerHandler};
 use crate::federation::serve_member;
-use crate::follow::{GetFollowReports, GetImport};
+use crate::follow::{GetFollowReports, GetFullFollowReports, GetImport};
 use crate::objects::offline_storage_peer;
 
 impl<E: Env> PeerHandler<E> {
@@ -46,6 +46,10 @@ impl<E: Env> PeerHandler<E> {
             GetFollowReports::KIND if request.argument.is_empty() => {
                 let follows = &self.joined()?.follows;
                 request.answer(|GetFollowReports| ready(follows.serve_reports())).await
+            }
+            GetFullFollowReports::KIND => {
+                let follows = &self.joined()?.follows;
+                request.answer(|GetFullFollowReports| ready(follows.serve_reports())).await
             }
             GetImport::KIND => {
                 let follows = &self.joined()?.follows;
@@ -94,6 +98,7 @@ mod tests {
         check(|| GetOfflinePeer, &[1, 130]);
         check(|| ExchangeTexts(TextCall::Tools), &[1, 131, 1, 1, 0]);
         check(|| GetFollowReports, &[1, 142]);
+        check(|| GetFullFollowReports, &[1, 145]);
         check(|| ResetDiskErrors { path: "/a".into() }, &[1, 136, b'/', b'a']);
         check(|| GetImport(2), &[1, 142, 0, 0, 0, 0, 0, 0, 0, 2]);
         check(|| TestAlert(2), &[1, 135, 0, 0, 0, 0, 0, 0, 0, 2]);

@@ -352,7 +352,7 @@ impl Native<'_> {
                 with("{follow}", "").json(&json!({ "max_bytes": 1 << 30 }))
             }
             ("DELETE follows/{id}" | "POST follows/{id}/confirm", _) => with("{follow}", ""),
-            ("POST follows/{id}/approve", _) => with("{follow}", ""),
+            ("POST follows/{id}/approve" | "POST follows/{id}/check", _) => with("{follow}", ""),
             _ => return None,
         })
     }

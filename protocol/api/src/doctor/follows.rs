@@ -115,7 +115,7 @@ pub(super) fn followers(check: &mut Check, _: &Status, facts: &Facts) {
                 "Check whether a machine was restored from an old disk or snapshot.".to_owned(),
             ),
             StallCause::NeedsConsent => (
-                "many of its files were rewritten here",
+                "many of its files were rewritten or removed here",
                 format!("Check that the files are intact, and then ask {friend} to confirm."),
             ),
             StallCause::OverLimit => {

@@ -87,8 +87,12 @@ pub(super) fn folders(world: &mut World) {
     world.run(slow_policy(Subject::Name));
     world.measure(owner(), [add(0)]);
     let to = folder('f', 0);
-    let adopt = FollowOp::Adopt { origin, from: to.clone(), to, max_bytes: 1, publish: true };
-    let id = world.measure_and_run(owner(), adopt.into());
+    let (from, max_bytes) = (to.clone(), 1);
+    let adopt =
+        FollowOp::Adopt { origin, from: from.clone(), to: to.clone(), max_bytes, publish: true };
+    world.measure(owner(), [adopt.into()]);
+    let exact = FollowOp::AddExact { origin, from, to, max_bytes, publish: true, adopts: true };
+    let id = world.measure_and_run(owner(), exact.into());
 
     let name = file_in(folder('f', 0));
     let content_type = large.content_type;
@@ -108,6 +112,8 @@ pub(super) fn folders(world: &mut World) {
         FollowOp::Write { copy: Box::new(rewrite), metadata: Default::default(), is_adopted: true },
         FollowOp::ClaimEqual { name: name.clone(), version, record, origin_root: record.root },
         FollowOp::Approve { id },
+        FollowOp::ConfirmExact { id, catalog, removals: 1 },
+        FollowOp::Trash { id, name: name.clone(), version, reason: Removal::Deleted },
         FollowOp::ExpectPublication { id, from: folder('f', 0) },
     ];
     world.measure(Actor::System, ops.map(Op::from));

@@ -19,6 +19,8 @@ pub(super) struct RangeComparison {
     pub(super) is_listed: bool,
     /// Whether a copy is newer than the catalog, which may catch up without changing its entry.
     pub(super) is_ahead: bool,
+    /// Whether an exact follow has yet to delete a copy.
+    pub(super) has_unlisted: bool,
     /// Number of copies whose path the origin lists.
     pub(super) listed_copies: u64,
     /// When each current copy was rewritten without consent.
@@ -31,7 +33,7 @@ impl RangeComparison {
     /// Returns whether the result holds until a file in the range changes.
     pub(super) const fn is_settled(&self) -> bool {
         let Counts { pending, awaiting_consent, over_limit, .. } = self.counts;
-        pending + awaiting_consent + over_limit == 0 && !self.is_ahead
+        pending + awaiting_consent + over_limit == 0 && !self.is_ahead && !self.has_unlisted
     }
 }
 

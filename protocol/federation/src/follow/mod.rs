@@ -3,7 +3,7 @@
 //! A *copy* is an object that still has the content that the follow wrote. Any other object at a
 //! listed path is a *local edit*. The invariants:
 //!
-//! 1. No step deletes anything or replaces a local edit.
+//! 1. No step replaces or deletes a local edit. Only an exact follow deletes copies; see `removals`.
 //! 2. A copy is unpublished only if a complete catalog of its own epoch omits it, or the origin's
 //!    audience requires it.
 //! 3. A catalog that is older than a copy changes nothing about it.
@@ -17,13 +17,16 @@
 mod announcement;
 mod cache;
 mod message;
+mod mirror_message;
 mod plan;
 mod ranges;
+mod removals;
 mod trail;
 
 pub use announcement::Announcement;
 pub use cache::{ComparisonCache, RANGE_ROWS, local_versions};
 pub use message::{FollowerRequest, Stall};
+pub use mirror_message::{Coverage, MirrorRequest, MirrorResponse};
 pub use plan::{
     Candidate, Counts, Import, LocalFile, Original, Page, Plan, Planner, RemoteFile, Step, Terms,
     local_files,

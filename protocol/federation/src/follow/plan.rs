@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use protocol_base::{Cid, ClusterId, Codec, OwnerId, WallTime};
 use protocol_metadata::metadata::follows::{
-    self, CopyRecord, Folder, Follow, FollowCopy, FollowOp,
+    self, CopyRecord, Exactness, Folder, Follow, FollowCopy, FollowOp, Removal,
 };
 use protocol_metadata::metadata::query::{self, ListQuery, NamedObject};
 use protocol_metadata::metadata::s3::UserMetadata;
@@ -15,11 +15,13 @@ use protocol_metadata::metadata::{
 use serde::{Deserialize, Serialize};
 
 use super::cache::{ComparisonCache, RANGE_ROWS, RangeComparison};
+use super::mirror_message::Coverage;
 use super::ranges::Span;
+use super::removals::Unlisted;
 use super::trail;
 
 /// Steps of each kind in one plan. The next plan has the rest.
-const STEPS_MAX: usize = 4_096;
+pub(super) const STEPS_MAX: usize = 4_096;
 /// Copies that a follow remembers by CID, so that a renamed file need not be fetched again.
 const ROOTS_MAX: usize = 1 << 18;
 
@@ -28,10 +30,10 @@ const ROOTS_MAX: usize = 1 << 18;
 const FREE_VERSIONS: u64 = 10_000;
 const BYTES_PER_VERSION: u64 = 1024;
 
-/// Rewriting more files than this always needs consent.
-const REWRITES_MAX: u64 = 500;
-/// From this many files, rewriting over half of the folder needs consent.
-const MASS_REWRITE_MIN: u64 = 10;
+/// Rewriting or deleting more files than this always needs consent.
+pub(super) const UNCONFIRMED_MAX: u64 = 500;
+/// From this many files, rewriting or deleting a large part of the folder needs consent.
+pub(super) const MASS_CHANGE_MIN: u64 = 10;
 /// Completed rewrites count too, if they were within this time of the latest one.
 const REWRITE_WINDOW: Duration = Duration::from_secs(24 * 3600);
 
@@ -45,6 +47,9 @@ pub struct Terms {
     pub publishes: bool,
     /// Whether a local file that equals the origin's becomes a copy without being fetched.
     pub adopts: bool,
+    /// `None` unless the follow deletes what the origin has removed.
+    pub exactness: Option<Exactness>,
+    pub coverage: Coverage,
     /// The epoch and sequence of the complete catalog, or `None` if there is none.
     pub catalog: Option<(u64, u64)>,
     pub used_bytes: u64,
@@ -135,6 +140,12 @@ pub enum Step {
         version: u64,
         record: CopyRecord,
     },
+    /// Deletes a copy, once the origin has said that it lacks this file too.
+    Trash {
+        name: ObjectName,
+        version: u64,
+        reason: Removal,
+    },
 }
 
 /// The number of files in each state.
@@ -152,6 +163,12 @@ pub struct Counts {
     pub unapproved: u64,
     /// Copies that the origin no longer lists.
     pub withdrawn: u64,
+    /// Those of them whose deletion waits for a confirmation.
+    pub removals_awaiting_consent: u64,
+    /// Other local files that the origin does not list.
+    pub added: u64,
+    /// Current copies that are private although the follow publishes.
+    pub unpublished: u64,
     /// Files that the origin copied from this cluster.
     pub own: u64,
     /// Files whose path is too long or leaves the folder.
@@ -170,6 +187,8 @@ impl Counts {
         self.over_limit_bytes = self.over_limit_bytes.saturating_add(later.over_limit_bytes);
         self.unapproved += later.unapproved;
         self.withdrawn += later.withdrawn;
+        self.added += later.added;
+        self.unpublished += later.unpublished;
         self.own += later.own;
         self.invalid += later.invalid;
         self.local_edits += later.local_edits;
@@ -203,6 +222,7 @@ pub struct Planner {
     imports: Vec<Import>,
     /// Replacements without consent, which go ahead unless they are too many.
     rewrites: Vec<Import>,
+    unlisted: Unlisted,
     /// The range that is being compared. [`Self::finish`] turns it into the total of all ranges.
     compared: RangeComparison,
     /// How many more copies may be remembered by CID.
@@ -275,6 +295,7 @@ impl Planner {
             plan: Plan { unequal, cache, ..Plan::default() },
             imports: Vec::new(),
             rewrites: Vec::new(),
+            unlisted: Unlisted::default(),
             compared: RangeComparison::default(),
             roots_room: ROOTS_MAX.saturating_sub(roots),
         }
@@ -324,7 +345,10 @@ impl Planner {
         {
             return self.update_copy(name, remote, local, record);
         }
-        let Some(remote) = remote else { return };
+        let Some(remote) = remote else {
+            counts.added += u64::from(local.is_some() && !path.ends_with('/'));
+            return;
+        };
         if let Some(local) = local.as_ref().filter(|_| is_adoptable) {
             counts.pending += 1;
             if self.has_room_for_step(&name) {
@@ -387,8 +411,10 @@ impl Planner {
         }
         wanted.is_published &= self.terms.publishes && !local.is_unapproved;
         let is_exposed = local.is_public && self.terms.follow.friends_only && !self.terms.publishes;
-        // A later withdrawal counts only if the record has the new epoch.
-        let has_new_epoch = wanted.is_published && wanted.catalog.0 != record.catalog.0;
+        // A later withdrawal or deletion counts only if the record has the new epoch.
+        let is_exact = self.terms.exactness.is_some();
+        let has_new_epoch =
+            (wanted.is_published || is_exact) && wanted.catalog.0 != record.catalog.0;
         // Consent covers one replacement of each copy that existed when it was given.
         let consent = self.terms.follow.consent.filter(|it| local.version < it.index);
         self.compared.listed_copies += u64::from(remote.is_some());
@@ -401,9 +427,20 @@ impl Planner {
             return;
         }
         match remote {
-            None => counts.withdrawn += u64::from(!is_stale),
+            None if is_stale => {}
+            None => {
+                counts.withdrawn += 1;
+                if is_exact {
+                    // The origin may have lost the file in a recovery, or never have had an adopted one.
+                    self.unlisted.is_doubtful |=
+                        catalog.0 != record.catalog.0 || local.is_unapproved;
+                    self.unlisted.add(name, local.version, record.root);
+                    self.compared.has_unlisted = true;
+                }
+            }
             Some(_) if is_current => {
                 counts.current += 1;
+                counts.unpublished += u64::from(!local.is_public && self.terms.publishes);
                 counts.unapproved += u64::from(local.is_unapproved && self.terms.publishes);
                 self.compared.rewritten.extend(record.replaced_at.filter(|_| consent.is_none()));
             }
@@ -418,7 +455,7 @@ impl Planner {
                 }
                 import.copy.record.replaced_at = Some(self.terms.now);
                 self.compared.counts.awaiting_consent += 1;
-                if (self.rewrites.len() as u64) < REWRITES_MAX {
+                if (self.rewrites.len() as u64) < UNCONFIRMED_MAX {
                     self.rewrites.push(import);
                 }
             }
@@ -490,8 +527,8 @@ impl Planner {
         let latest = rewritten().copied().max().unwrap_or_default();
         let recent = rewritten().filter(|at| latest.since(**at) < REWRITE_WINDOW);
         let files = self.compared.counts.awaiting_consent + recent.count() as u64;
-        files > REWRITES_MAX
-            || (files >= MASS_REWRITE_MIN && 2 * files > self.compared.listed_copies)
+        files > UNCONFIRMED_MAX
+            || (files >= MASS_CHANGE_MIN && 2 * files > self.compared.listed_copies)
     }
 
     /// Returns the content that both an import and a copy have, and whether all such copies await
@@ -504,6 +541,30 @@ impl Planner {
             *roots.entry(root).or_insert(true) &= is_unapproved;
         }
         roots
+    }
+
+    /// Deletions come last, because a renamed file takes its blocks from the old copy.
+    fn plan_removals(&mut self) {
+        let Terms { exactness, coverage, postponed, now, .. } = &self.terms;
+        let RangeComparison { counts, listed_copies, .. } = &mut self.compared;
+        // An origin that publishes nothing in the folder has withdrawn it.
+        let is_partial = *coverage == Coverage::Partial && self.plan.is_listed;
+        let is_due = counts.withdrawn > 0 && counts.pending == 0;
+        let Some(exactness) =
+            exactness.filter(|_| is_due && (is_partial || *coverage == Coverage::Whole))
+        else {
+            return;
+        };
+        let mut unlisted = core::mem::take(&mut self.unlisted);
+        unlisted.is_doubtful |= is_partial || counts.awaiting_consent > 0;
+        let copies = self.plan.cache.files.values().flat_map(|it| &it.roots).map(|(root, _)| *root);
+        let Some(mut steps) = unlisted.steps(copies, *listed_copies, exactness, *now) else {
+            counts.removals_awaiting_consent = counts.withdrawn;
+            return;
+        };
+        steps.retain(|it| !matches!(it, Step::Trash { name, .. } if postponed.contains(&name.key)));
+        counts.pending = core::mem::take(&mut counts.withdrawn);
+        self.plan.steps.append(&mut steps);
     }
 
     /// Returns the plan for the whole folder. Every gap must have been merged.
@@ -520,6 +581,7 @@ impl Planner {
                 self.queue(import);
             }
         }
+        self.plan_removals();
         let roots = self.reusable_roots();
         for mut import in self.imports {
             if let Some((root, is_unapproved)) = roots.get_key_value(&import.copy.content.root) {

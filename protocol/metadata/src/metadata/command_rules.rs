@@ -280,6 +280,8 @@ impl FollowOp {
             Self::Claim { .. } | Self::ClaimEqual { .. } => (feature::ADOPTED_COPIES, Never),
             Self::Write { .. } => (feature::FOLLOWED_DATES, Never),
             Self::ExpectPublication { .. } => (feature::ENDED_PUBLICATIONS, Never),
+            Self::AddExact { .. } | Self::ConfirmExact { .. } => (feature::MIRRORS, ByHandler),
+            Self::Trash { .. } => (feature::MIRRORS, Never),
         }
     }
 }

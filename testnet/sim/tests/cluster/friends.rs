@@ -141,6 +141,7 @@ async fn follow_through_outages(world: World) {
         max_bytes: 1 << 20,
         publish: false,
         adopt: false,
+        delete: false,
     };
     wait(40).await;
     // Without their origin, the imports fill the leader's slots.
@@ -228,6 +229,7 @@ async fn rows_read_for_changes(world: World, files: u64) -> [u64; 2] {
         max_bytes: 1 << 20,
         publish: false,
         adopt: false,
+        delete: false,
     };
     let publish = |public| {
         Op::Setting(SettingOp::PublishFolder {

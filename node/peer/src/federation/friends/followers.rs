@@ -11,14 +11,18 @@ use protocol_api::{FileAttributes, StalledFollower};
 use protocol_base::format::Blob;
 use protocol_base::limits::NON_MEMBER_REQUEST_TIMEOUT;
 use protocol_base::{Cid, ClusterId, Fault, Instant, Kind, PeerId};
-use protocol_federation::catalog::{Head, OverlayRequest, OverlayResponse, Reachability};
-use protocol_federation::follow::{Announcement, FollowerRequest, Original, Stall};
+use protocol_federation::catalog::{
+    CatalogVersion, Head, OverlayRequest, OverlayResponse, Reachability,
+};
+use protocol_federation::follow::{
+    Announcement, Coverage, FollowerRequest, MirrorRequest, MirrorResponse, Original, Stall,
+};
 use protocol_metadata::metadata::follows::{self, FOLLOWS_MAX, Folder};
 use protocol_metadata::metadata::friends::Friend;
 use protocol_metadata::metadata::s3::{self, UserMetadata};
-use protocol_metadata::metadata::{Source, query};
+use protocol_metadata::metadata::{ObjectKey, Source, query};
 
-use super::greeting::{ask_any, by_peer};
+use super::greeting::{ask_any, by_peer, peer_of};
 use crate::federation::{Catalogs, FederationContext, send_request};
 
 /// How often a follower repeats that it has stalled. The origin keeps notices only in memory.
@@ -53,6 +57,21 @@ impl Catalogs {
 
     pub(crate) fn announcement(&self, cluster: ClusterId) -> Option<Announcement> {
         self.links.with_follows(cluster, |_, state| state.announcement)?
+    }
+
+    /// Returns whether this peer has heard of a later catalog of `cluster` than `version`.
+    pub(crate) fn has_heard_beyond(&self, cluster: ClusterId, version: CatalogVersion) -> bool {
+        self.holding(cluster).is_some_and(|it| it.latest > version)
+            || self.announcement(cluster).is_some_and(|it| !it.is_met_by(version))
+    }
+
+    /// A friend has contacts even before its first head has arrived.
+    pub(in crate::federation) fn contacts_of(&self, cluster: ClusterId) -> Vec<String> {
+        let known =
+            self.known().iter().find(|it| it.cluster == cluster).map(|it| it.contacts.clone());
+        let roster =
+            || self.links.with_follows(cluster, |it, _| Some(it?.roster.contacts.clone()))?;
+        known.or_else(roster).unwrap_or_default()
     }
 
     pub(crate) fn stalled_followers(&self, now: Instant) -> Vec<StalledFollower> {
@@ -93,21 +112,22 @@ pub(crate) fn send_notice<E: Env>(
     });
 }
 
-/// Returns the body of the origin's response. An origin that refuses the request sends none.
+fn unreachable_origin() -> Fault {
+    Fault::new(Kind::Unavailable, "the origin is busy or offline")
+}
+
+/// Returns the peer that responded, and its response's body. An origin that refuses the request
+/// sends none.
 async fn ask_origin(
     env: &impl Env,
     catalogs: &Catalogs,
     origin: ClusterId,
-    request: &FollowerRequest,
-) -> Result<Option<Bytes>, Fault> {
-    let known = catalogs.known();
-    let contacts = known.iter().find(|it| it.cluster == origin).map(|it| it.contacts.as_slice());
-    match ask_any(env, contacts.unwrap_or_default(), &encoded(request)?).await {
-        Some((_, OverlayResponse::Block(body))) => Ok(Some(body)),
-        Some((_, OverlayResponse::Busy { .. })) | None => {
-            Err(Fault::new(Kind::Unavailable, "the origin is busy or offline"))
-        }
-        Some(_) => Ok(None),
+    request: &OverlayRequest,
+) -> Result<(PeerId, Option<Bytes>), Fault> {
+    match ask_any(env, &catalogs.contacts_of(origin), request).await {
+        Some((peer, OverlayResponse::Block(body))) => Ok((peer, Some(body))),
+        Some((_, OverlayResponse::Busy { .. })) | None => Err(unreachable_origin()),
+        Some((peer, _)) => Ok((peer, None)),
     }
 }
 
@@ -118,8 +138,54 @@ pub(crate) async fn is_published_by(
     origin: ClusterId,
     folder: Folder,
 ) -> Result<Option<bool>, Fault> {
-    let body = ask_origin(env, catalogs, origin, &FollowerRequest::IsPublished { folder }).await?;
-    Ok(body.map(|body| body[..] == [1]))
+    let request = encoded(&FollowerRequest::IsPublished { folder })?;
+    Ok(ask_origin(env, catalogs, origin, &request).await?.1.map(|body| body[..] == [1]))
+}
+
+/// Sends [`MirrorRequest::Coverage`]. An origin that does not know it may have private files there.
+pub(crate) async fn coverage_by(
+    env: &impl Env,
+    catalogs: &Catalogs,
+    origin: ClusterId,
+    folder: Folder,
+    unlisted: Option<ObjectKey>,
+) -> Result<Coverage, Fault> {
+    let request = MirrorRequest::Coverage { folder, unlisted }.to_overlay();
+    let request = request.map_err(|error| Fault::new(Kind::Internal, error.to_string()))?;
+    let (_, body) = ask_origin(env, catalogs, origin, &request).await?;
+    Ok(match body.map(|body| MirrorResponse::decode(&body)) {
+        Some(Ok(MirrorResponse::Coverage(coverage))) => coverage,
+        Some(_) | None => Coverage::Partial,
+    })
+}
+
+/// Returns the version of the origin's catalog that has every change which it has acknowledged.
+pub(crate) async fn newest_version(
+    env: &impl Env,
+    catalogs: &Catalogs,
+    origin: ClusterId,
+    folder: Folder,
+) -> Result<CatalogVersion, Fault> {
+    // A peer catches up with its leader to answer this request, so its next head is current.
+    let request = encoded(&FollowerRequest::IsPublished { folder })?;
+    let (peer, _) = ask_origin(env, catalogs, origin, &request).await?;
+    let mut contacts = catalogs.contacts_of(origin);
+    contacts.retain(|it| peer_of(it) == Some(peer));
+    let request = OverlayRequest::HeadsOf { clusters: Vec::new() };
+    let head = match send_request(env, contacts, &request).await {
+        Some((_, OverlayResponse::Heads(heads))) => heads.into_iter().next(),
+        Some((_, OverlayResponse::NotFound)) => {
+            return Err(Fault::new(Kind::Conflict, "the origin refuses this cluster"));
+        }
+        Some(_) | None => return Err(unreachable_origin()),
+    };
+    catalogs.note_announced(env, origin, head.as_ref());
+    let checked = head.as_ref().and_then(|it| Head::checked(&it.0).ok());
+    // A friend's head must arrive with the audience that it was published to.
+    if !catalogs.links.is_friend(origin) {
+        catalogs.links.offer_head(origin, head);
+    }
+    Ok(checked.filter(|it| it.cluster() == origin).map(|it| it.version).unwrap_or_default())
 }
 
 /// Returns the metadata that gives a copy the date of its original.
@@ -138,8 +204,8 @@ pub(crate) async fn date_of(
     let listed = format!("{}.{:03}", millis / 1000, millis % 1000);
     let mut recorded = None;
     if catalogs.reach(origin) == Some(Reachability::Reached) {
-        let request = FollowerRequest::Date { name: original.name.clone(), root };
-        let text = ask_origin(env, catalogs, origin, &request).await?;
+        let request = encoded(&FollowerRequest::Date { name: original.name.clone(), root })?;
+        let (_, text) = ask_origin(env, catalogs, origin, &request).await?;
         recorded = text.and_then(|text| String::from_utf8(text.into()).ok());
     }
     let date = recorded.iter().chain([&listed]).find_map(|text| FileAttributes::of_time(text));

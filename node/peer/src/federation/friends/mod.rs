@@ -25,7 +25,9 @@ use protocol_metadata::metadata::{Catalog, Effect, query};
 use tracing::{debug, warn};
 
 pub(super) use followers::respond_to_follower;
-pub(crate) use followers::{NOTICE_INTERVAL, date_of, is_published_by, send_notice};
+pub(crate) use followers::{
+    NOTICE_INTERVAL, coverage_by, date_of, is_published_by, newest_version, send_notice,
+};
 pub(super) use greeting::{peer_of, respond};
 pub(super) use invitation::admit;
 pub use invitation::reply_hash;

@@ -120,6 +120,13 @@ impl FolderRequest {
         Some(Self { respects_locks: self.respects_locks, ..deletion })
     }
 
+    /// Returns whether the operation adds or removes files in a folder.
+    #[must_use]
+    pub fn changes(&self, folder: &Folder) -> bool {
+        self.folders()
+            .any(|(it, is_changed)| is_changed && it.overlaps(&folder.bucket, &folder.prefix))
+    }
+
     /// Returns whether one of two operations changes a folder that the other uses.
     fn conflicts_with(&self, other: &Self) -> bool {
         self.folders().any(|(one, changes_one)| {

@@ -18,6 +18,10 @@ pub(in crate::metadata) fn expects_publication(id: u64) -> Vec<u8> {
     [&[FOLLOW, 5][..], &id.to_be_bytes()].concat()
 }
 
+pub(in crate::metadata) fn exactness(id: u64) -> Vec<u8> {
+    [&[FOLLOW, 7][..], &id.to_be_bytes()].concat()
+}
+
 /// The kinds of rows that are keyed by the name of a copy.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::metadata) enum CopyRow {

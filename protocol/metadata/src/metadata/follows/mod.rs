@@ -7,11 +7,14 @@
 //! 3. Its destination never overlaps a published folder, so a copy is public only by its own flag.
 //! 4. It does not publish to everyone what the origin publishes to friends, even after it has ended.
 //! 5. It does not publish an adopted copy before its user approves. Adoption needs feature level 6.
+//! 6. Only an *exact* follow deletes, and only an unedited copy, which goes to the trash. That needs
+//!    feature level 8.
 
 pub(super) mod keys;
 pub mod query;
 
 use core::fmt;
+use core::time::Duration;
 
 use protocol_base::limits::KEY_BYTES_MAX;
 use protocol_base::{Cid, ClusterId, Kind, WallTime};
@@ -90,6 +93,36 @@ pub struct Adoption {
     pub approved: u64,
     /// Whether the destination held files for friends only, which no origin's audience overrides.
     pub friends_only: bool,
+}
+
+/// The record of a follow that deletes what its origin has removed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Exactness {
+    /// The start of the period that the counts cover. A confirmation begins one, and so does the first
+    /// deletion after [`Self::PERIOD`].
+    pub since: WallTime,
+    /// The number of [`Removal::Deleted`] copies, which count towards a mass deletion.
+    pub deleted: u64,
+    /// The number of copies whose deletion the user has confirmed, and which still exist.
+    pub confirmed: u64,
+}
+
+impl Exactness {
+    pub const PERIOD: Duration = Duration::from_secs(24 * 3600);
+
+    #[must_use]
+    pub fn is_running(&self, now: WallTime) -> bool {
+        now.since(self.since) < Self::PERIOD
+    }
+}
+
+/// Why an exact follow deletes a copy. Variants are only appended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Removal {
+    /// Another copy has its content.
+    Renamed,
+    Deleted,
+    Confirmed,
 }
 
 /// Why a follow is not up to date, in terms that its origin can act on. Variants are only appended.
@@ -173,18 +206,39 @@ pub enum FollowOp {
     /// Records that the origin has a published folder or bucket that overlaps `from`. The follow
     /// stalls if that ends, even if single files stay public. For peers.
     ExpectPublication { id: u64, from: Folder },
+    /// Like [`Self::Add`] or [`Self::Adopt`], for an exact follow. Those two make a resumed follow inexact.
+    AddExact {
+        origin: ClusterId,
+        from: Folder,
+        to: Folder,
+        max_bytes: u64,
+        publish: bool,
+        adopts: bool,
+    },
+    /// Like [`Self::Confirm`], and lets an exact follow delete this many copies.
+    ConfirmExact { id: u64, catalog: (u64, u64), removals: u64 },
+    /// Moves the current version of a copy to the trash. For peers.
+    Trash { id: u64, name: ObjectName, version: u64, reason: Removal },
 }
 
 impl FollowOp {
+    pub(super) const fn adopts(&self) -> bool {
+        matches!(self, Self::Adopt { .. } | Self::AddExact { adopts: true, .. })
+    }
+
     /// Returns the action and its description for the audit log.
     pub(super) fn describe(&self) -> (&'static str, String) {
         match self {
             Self::Add { origin, from, to, publish, .. }
-            | Self::Adopt { origin, from, to, publish, .. } => {
+            | Self::Adopt { origin, from, to, publish, .. }
+            | Self::AddExact { origin, from, to, publish, .. } => {
                 let kind = if *publish { "published" } else { "private" };
-                let how =
-                    if matches!(self, Self::Add { .. }) { "" } else { ", adopting its files" };
-                ("follow.add", format!("add a {kind} follow from {origin}:{from} to {to}{how}"))
+                let exact = if matches!(self, Self::AddExact { .. }) { ", exact" } else { "" };
+                let how = if self.adopts() { ", adopting its files" } else { "" };
+                (
+                    "follow.add",
+                    format!("add a {kind}{exact} follow from {origin}:{from} to {to}{how}"),
+                )
             }
             Self::Approve { id } => {
                 ("follow.approve", format!("approve the adopted files of follow {id}"))
@@ -192,7 +246,7 @@ impl FollowOp {
             Self::SetLimit { id, max_bytes } => {
                 ("follow.set", format!("limit follow {id} to {max_bytes} bytes"))
             }
-            Self::Confirm { id, .. } => {
+            Self::Confirm { id, .. } | Self::ConfirmExact { id, .. } => {
                 ("follow.confirm", format!("confirm the changes of follow {id}"))
             }
             Self::Remove { id } => ("follow.remove", format!("remove follow {id}")),
@@ -201,6 +255,7 @@ impl FollowOp {
             | Self::Claim { .. }
             | Self::ClaimEqual { .. }
             | Self::ExpectPublication { .. }
+            | Self::Trash { .. }
             | Self::Write { .. } => ("other", "unknown action".to_owned()),
         }
     }

@@ -3,7 +3,7 @@
 use protocol_base::Cid;
 
 use super::keys::CopyRow;
-use super::{Adoption, CopyRecord, FOLLOWS_MAX, Folder, Follow, keys};
+use super::{Adoption, CopyRecord, Exactness, FOLLOWS_MAX, Folder, Follow, keys};
 use crate::metadata::friends::{self, Audience};
 use crate::metadata::keys::table::VERSION;
 use crate::metadata::keys::{Key, next, prefix_end, versions};
@@ -54,6 +54,11 @@ pub fn record(source: &dyn Source, name: &ObjectName) -> Result<Option<CopyRecor
 /// Cost: one read.
 pub fn adoption(source: &dyn Source, id: u64) -> Result<Adoption, SourceError> {
     Ok(table::get(source, &keys::adoption(id))?.unwrap_or_default())
+}
+
+/// Returns `None` unless a follow is exact. Cost: one read.
+pub fn exactness(source: &dyn Source, id: u64) -> Result<Option<Exactness>, SourceError> {
+    Ok(table::get(source, &keys::exactness(id))?)
 }
 
 /// Returns the origin's CID for an adopted copy, if it differs from the record's. Cost: one read.

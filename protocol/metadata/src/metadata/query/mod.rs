@@ -54,8 +54,8 @@ pub use object::{
 };
 pub use public_bucket::{
     catalog_changes, changes_audience, is_bucket_public, is_catalog_row, is_in_publication,
-    is_lasting, is_listed, is_object_public, is_scanning, public_folder_of, public_folders,
-    publishes_anything, scan_budget, scanning_buckets,
+    is_lasting, is_listed, is_object_public, is_scanning, is_version_listed, public_folder_of,
+    public_folders, publishes_anything, scan_budget, scanning_buckets,
 };
 pub use quota::{check_size, is_counting_usage, user_history, user_quota, user_usage};
 pub use s3_key::{S3Key, s3_access_key, s3_key};

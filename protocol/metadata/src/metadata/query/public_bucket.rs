@@ -111,7 +111,7 @@ pub(in crate::metadata) fn publication_key(
 }
 
 /// Returns whether the catalog lists an object's current version.
-pub(super) fn is_version_listed(source: &dyn Source, version: u64) -> Result<bool, SourceError> {
+pub fn is_version_listed(source: &dyn Source, version: u64) -> Result<bool, SourceError> {
     let row: Option<Published> = table::get(source, &keys::public(version))?;
     row.map_or(Ok(false), |row| is_listed(source, &row))
 }

@@ -4,7 +4,7 @@ use protocol_base::cluster_key::PublicKey;
 
 use super::side_tables::names;
 use super::{BUCKETS, Generator};
-use crate::metadata::follows::{self, CopyRecord, Folder, FollowCopy, FollowOp};
+use crate::metadata::follows::{self, CopyRecord, Folder, FollowCopy, FollowOp, Removal};
 use crate::metadata::friends::{self, Audience, FriendName, FriendOp, Roster};
 use crate::metadata::testing::{World, bucket, content, member, object};
 use crate::metadata::{Op, SettingOp, Source, Tags, query};
@@ -37,6 +37,9 @@ impl Generator {
                 let from = to.clone();
                 let (origin, max_bytes, publish) = (cluster, 1, public);
                 match self.one_in(3) {
+                    adopts if self.one_in(2) => {
+                        FollowOp::AddExact { origin, from, to, max_bytes, publish, adopts }.into()
+                    }
                     true => FollowOp::Adopt { origin, from, to, max_bytes, publish }.into(),
                     false => FollowOp::Add { origin, from, to, max_bytes, publish }.into(),
                 }
@@ -55,6 +58,10 @@ impl Generator {
         }
         let name = object(follow.to.bucket.as_str(), "a/b");
         let replaces = world.version(&name);
+        if let Some(version) = replaces.filter(|_| self.one_in(6)) {
+            let reason = self.pick(&[Removal::Deleted, Removal::Confirmed]);
+            return Some(FollowOp::Trash { id: follow.id, name, version, reason });
+        }
         let is_published = self.one_in(2);
         let stored = follows::query::record(&world.map, &name).unwrap();
         if let Some((version, record)) = replaces.zip(stored).filter(|_| self.one_in(2)) {

@@ -2,7 +2,7 @@
 //!
 //! The follow must keep every version that it wrote, stay within its limit and spare a local edit.
 //! Half of the follows start from local files, which they must not publish without approval.
-//! Once faults stop, the copy and its visibility must match the origin's.
+//! Half are exact, and must delete only what the origin has deleted. Once faults stop, the copy and its visibility must match the origin's.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -72,6 +72,8 @@ pub(super) struct FollowedFolder {
     max_bytes: u64,
     /// Every content that the copy was seen to have, except in the edited file.
     copied: BTreeSet<Cid>,
+    /// The files whose deletion was requested at the origin.
+    deleted: BTreeSet<usize>,
     /// Whether a local edit was acknowledged.
     is_edited: bool,
     /// The content with which the [`ADOPTED`] files started, until an approval is requested.
@@ -92,6 +94,7 @@ impl FollowedFolder {
             max_bytes,
             publish: true,
             adopt: prng.chance(1, 2),
+            delete: prng.chance(1, 2),
         };
         propose(&host, ops::keep_versions(bucket, Some(1))).await?;
         let mut seeded = Vec::new();
@@ -116,6 +119,7 @@ impl FollowedFolder {
             request: follow,
             max_bytes,
             copied,
+            deleted: BTreeSet::new(),
             unapproved,
         };
         folder.set_published(true).await;
@@ -150,6 +154,7 @@ impl FollowedFolder {
             0 => self.set_published(false).await,
             1..=3 => self.set_published(true).await,
             4 | 5 => {
+                self.deleted.insert(number);
                 let ObjectName { bucket, key } = file("out", number);
                 let delete = Op::Delete { bucket, key, precondition: Precondition::default() };
                 propose(&self.origin.any_host(&mut self.prng), delete).await;
@@ -215,6 +220,15 @@ impl FollowedFolder {
         };
         let host = self.follower.any_host(&mut self.prng);
         let Some(mut files) = read(&host, versions).await else { return };
+        for (number, versions) in files.iter().enumerate() {
+            let may_be_deleted = self.request.delete && self.deleted.contains(&number);
+            if !may_be_deleted && versions.iter().any(ObjectVersion::is_delete_marker) {
+                self.report(
+                    Property::Kept,
+                    format!("a follow deleted file {number}, which its origin has"),
+                );
+            }
+        }
         let edited = files.remove(EDITED).first().and_then(root_of);
         let origin = &self.origin.cluster.oracle;
         if self.is_edited && edited.is_none_or(|root| origin.content(&root).is_some()) {
@@ -325,8 +339,11 @@ impl FollowedFolder {
                     continue;
                 }
             }
-            let expected =
-                if is_listed { (root, may_publish && status.publish) } else { (copy.0, false) };
+            let expected = match is_listed {
+                true => (root, may_publish && status.publish),
+                false if self.request.delete && !is_unpublished => (None, false),
+                false => (copy.0, false),
+            };
             if copy != expected {
                 return Err(format!("the copy of file {number} is {copy:?}, not {expected:?}"));
             }

@@ -10,7 +10,7 @@ use crate::metadata::effect::Effect;
 use crate::metadata::feature;
 use crate::metadata::follows::keys::CopyRow;
 use crate::metadata::follows::{
-    Adoption, Consent, CopyRecord, FOLLOWS_MAX, Folder, Follow, FollowCopy, FollowOp,
+    Adoption, Consent, CopyRecord, Exactness, FOLLOWS_MAX, Folder, Follow, FollowCopy, FollowOp,
     FollowRefusal, keys, query,
 };
 use crate::metadata::friends::{self, Audience};
@@ -57,13 +57,18 @@ impl Step<'_> {
             FollowOp::Mark { name, version, record } => {
                 return self.mark_followed_copy(name, version, &record);
             }
+            FollowOp::Trash { id, name, version, reason } => {
+                return self.trash_followed_copy(id, &name, version, reason);
+            }
             FollowOp::Add { max_bytes: 0, .. }
+            | FollowOp::AddExact { max_bytes: 0, .. }
             | FollowOp::Adopt { max_bytes: 0, .. }
             | FollowOp::SetLimit { max_bytes: 0, .. } => {
                 return Err(invalid("the size limit of a follow must be above zero"));
             }
             FollowOp::Add { origin, from, to, max_bytes, publish }
-            | FollowOp::Adopt { origin, from, to, max_bytes, publish } => {
+            | FollowOp::Adopt { origin, from, to, max_bytes, publish }
+            | FollowOp::AddExact { origin, from, to, max_bytes, publish, .. } => {
                 if publish {
                     self.require_audience()?;
                 }
@@ -78,7 +83,7 @@ impl Step<'_> {
                     None => resumed.as_ref().is_some_and(|it| it.friends_only),
                 };
                 let id = resumed.as_ref().map_or(self.index, |it| it.id);
-                let adoption = self.set_adoption(id, &to, matches!(op, FollowOp::Adopt { .. }))?;
+                let adoption = self.set_adoption(id, &to, op.adopts())?;
                 let follow = Follow {
                     id,
                     user: self.require_user()?,
@@ -94,14 +99,21 @@ impl Step<'_> {
                 };
                 self.add_follow(&follow, adoption.is_on)?;
                 self.delete_follow_row(keys::expects_publication(id))?;
+                self.delete_follow_row(keys::exactness(id))?;
+                if matches!(op, FollowOp::AddExact { .. }) {
+                    self.set(keys::exactness(id), &Exactness::default())?;
+                }
                 outcome = Outcome::created(follow.id);
             }
             FollowOp::SetLimit { id, max_bytes } => {
                 let follow = self.managed_follow(id)?;
                 self.set(keys::follow(id), &Follow { max_bytes, ..follow })?;
             }
-            FollowOp::Confirm { id, catalog } => {
+            FollowOp::Confirm { id, catalog } | FollowOp::ConfirmExact { id, catalog, .. } => {
                 let follow = self.managed_follow(id)?;
+                if let FollowOp::ConfirmExact { removals, .. } = op {
+                    self.confirm_removals(id, *removals)?;
+                }
                 let consent = Some(Consent { index: self.index, catalog });
                 self.set(keys::follow(id), &Follow { consent, ..follow })?;
             }
@@ -121,7 +133,7 @@ impl Step<'_> {
     }
 
     /// Returns a follow that the actor may change. Other users' follows are hidden.
-    fn managed_follow(&self, id: u64) -> Result<Follow, Stop> {
+    pub(super) fn managed_follow(&self, id: u64) -> Result<Follow, Stop> {
         let follow = query::follow(&self.draft, id)?;
         let follow = follow.filter(|follow| self.require_self(&follow.user).is_ok());
         Ok(follow.ok_or(FollowRefusal::NoFollow(id))?)
@@ -237,7 +249,7 @@ impl Step<'_> {
             && self.draft_has(&CopyRow::Record.of(&name))?)
     }
 
-    fn require_kept_versions(&self, bucket: &BucketName) -> Result<(), Stop> {
+    pub(super) fn require_kept_versions(&self, bucket: &BucketName) -> Result<(), Stop> {
         match s3::query::config(&self.draft, bucket)?.versioning {
             Versioning::Native | Versioning::Enabled => Ok(()),
             Versioning::Unversioned | Versioning::Suspended => {
@@ -452,6 +464,7 @@ impl Step<'_> {
     fn forget_follow(&mut self, id: u64) -> Result<(), Stop> {
         self.delete(keys::follow(id));
         self.delete_follow_row(keys::adoption(id))?;
+        self.delete_follow_row(keys::exactness(id))?;
         self.delete_follow_row(keys::expects_publication(id))
     }
 }
