@@ -55,7 +55,7 @@ impl BlockClient {
     }
 
     /// Returns `None` if this peer is shutting down.
-    async fn attempt<E: Env>(
+    pub(super) async fn attempt<E: Env>(
         &self,
         env: &E,
         block: BlockPath,

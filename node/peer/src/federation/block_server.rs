@@ -11,9 +11,9 @@ use protocol_federation::catalog::parts::{BlockPath, Part, PartsRequest};
 use protocol_metadata::metadata::{Source, query};
 use tracing::debug;
 
-use super::FederationContext;
 use super::block_cache::PublicBlocks;
-use crate::objects::PathReader;
+use super::{Catalogs, FederationContext, swarm};
+use crate::objects::{PathReader, block_of};
 
 /// A response ends early after this time, or once its paths have needed this many bytes of nodes.
 const READ_TIME_MAX: Duration = Duration::from_secs(1);
@@ -29,6 +29,7 @@ impl BlockServer {
     pub(super) async fn respond<E: Env>(
         &self,
         context: &FederationContext<E>,
+        catalogs: &Catalogs,
         request: &PartsRequest,
     ) -> Result<OverlayResponse, Fault> {
         let end = context.env.now().after(READ_TIME_MAX);
@@ -41,10 +42,18 @@ impl BlockServer {
         let mut parts = Vec::new();
         for (block, is_public) in request.blocks.iter().zip(are_public) {
             if !is_public {
-                parts.push(Part::NotFound);
-                continue;
+                let is_offered =
+                    Box::pin(swarm::is_offered(context, catalogs, block.root, block.cid())).await?;
+                if is_offered != Some(true) {
+                    // "Not found" would tell the reader that the file was withdrawn.
+                    parts.push(is_offered.map_or(Part::NotFound, |_| Part::Unavailable));
+                    continue;
+                }
             }
-            let part = match self.read(context, &mut reader, block, request.room(&parts)).await {
+            let part = match self
+                .read(context, is_public.then_some(&mut reader), block, request.room(&parts))
+                .await
+            {
                 Ok(Some(bytes)) => request.slice(&parts, &bytes),
                 Ok(None) => Part::NotFound,
                 Err(err) => {
@@ -61,11 +70,12 @@ impl BlockServer {
         Ok(OverlayResponse::Parts(parts))
     }
 
-    /// Reads a block below a public root, and keeps it if it is longer than `room`.
+    /// Reads a block, and keeps it if it is longer than `room`. Without a `reader` that checks its path,
+    /// it must be offered to a swarm.
     async fn read<E: Env>(
         &self,
         context: &FederationContext<E>,
-        reader: &mut PathReader,
+        reader: Option<&mut PathReader>,
         block: &BlockPath,
         room: u32,
     ) -> Result<Option<Bytes>, Fault> {
@@ -73,7 +83,12 @@ impl BlockServer {
         if let Some(bytes) = self.sliced.get(key) {
             return Ok(Some(bytes));
         }
-        let found = Box::pin(reader.read(&context.objects, block.root, &block.path)).await?;
+        let found = match reader {
+            Some(reader) => {
+                Box::pin(reader.read(&context.objects, block.root, &block.path)).await?
+            }
+            None => Some(Box::pin(block_of(&context.objects, block.root, block.cid())).await?),
+        };
         if let Some(bytes) = found.as_ref().filter(|bytes| bytes.len() > room as usize) {
             self.sliced.put(key, bytes.clone(), context.objects.public_cache_bytes() / 2);
         }

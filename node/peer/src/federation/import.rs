@@ -20,11 +20,15 @@ use tokio::sync::{OnceCell, Semaphore};
 use super::block_client::RemoteDag;
 use super::fetch::IN_FLIGHT_MAX;
 use super::sources::{entries_of, sources};
+use super::swarm::{SwarmFile, WantedBlock};
 use super::{Catalogs, FederationContext};
 use crate::objects::{Root, UploadOptions, block, blocks_of, put_block, while_renewed};
 
 /// Blocks that one import reads from or writes to this cluster at once. Each takes a transfer slot.
 const LOCAL_TRANSFERS_MAX: usize = 4;
+
+/// Blocks among which a swarm chooses the next ones. Only a few of them are in flight.
+const SWARM_WINDOW: usize = 128;
 
 /// The interior nodes of a file with a size limit may add an eighth of that limit, and this much.
 const NODE_BYTES_FREE: u64 = 4 << 10;
@@ -43,7 +47,7 @@ pub(crate) struct ImportTarget {
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct ImportOptions {
+pub(crate) struct ImportOptions<'a> {
     /// Local content that the importer may read, whose blocks need not be fetched. No other local
     /// block is used, because a publisher could name a private one.
     pub(crate) basis: Option<Cid>,
@@ -51,6 +55,7 @@ pub(crate) struct ImportOptions {
     /// The cluster whose listing is being copied. It is always a source, and other listings do not
     /// describe the content.
     pub(crate) origin: Option<ClusterId>,
+    pub(crate) swarm: Option<&'a SwarmFile>,
 }
 
 /// Imports `root`, and returns its size and its catalog metadata, if any. A directory always has
@@ -64,7 +69,7 @@ pub(crate) async fn import<E: Env>(
     catalogs: &Catalogs,
     root: Cid,
     target: ImportTarget,
-    options: ImportOptions,
+    options: ImportOptions<'_>,
 ) -> Result<(u64, Option<Document>), Fault> {
     let _permit = context.objects.admit()?;
     let listed = entries_of(context, catalogs, root).await?;
@@ -88,7 +93,7 @@ struct Import<'a, E: Env> {
     catalogs: &'a Catalogs,
     root: Cid,
     target: ImportTarget,
-    options: ImportOptions,
+    options: ImportOptions<'a>,
     /// The catalog entries for the root.
     listed: Vec<Document>,
     basis: BTreeSet<Cid>,
@@ -101,7 +106,10 @@ impl<E: Env> Import<'_, E> {
     /// Walks the DAG with [`Audit`], which bounds memory, checks each node and visits a repeated
     /// subtree once.
     async fn copy(&self) -> Result<(u64, Option<Document>), Fault> {
-        let root_block = self.fetch(self.root, Vec::new()).await?;
+        let root_block = match self.read_basis(self.root).await {
+            Some(bytes) => bytes,
+            None => self.fetch(Vec::new()).await?.0,
+        };
         let content = Content::of_root(self.root, &root_block);
         let content = content.map_err(|error| self.invalid(&error.to_string()))?;
         if let Content::File { size } = content {
@@ -111,8 +119,9 @@ impl<E: Env> Import<'_, E> {
         let mut audit = Audit::new(self.root);
         let mut in_flight = FuturesUnordered::new();
         let mut copied_bytes = 0;
+        let window = if self.options.swarm.is_some() { SWARM_WINDOW } else { IN_FLIGHT_MAX };
         loop {
-            while in_flight.len() < IN_FLIGHT_MAX
+            while in_flight.len() < window
                 && let Some(step) = audit.next_step().map_err(malformed)?
             {
                 in_flight.push(self.copy_block(step, audit.path_to(step), &root_block));
@@ -174,26 +183,56 @@ impl<E: Env> Import<'_, E> {
     }
 
     async fn try_copy(&self, cid: Cid, path: Vec<Cid>, root_block: &Bytes) -> Result<Bytes, Fault> {
-        let bytes =
-            if cid == self.root { root_block.clone() } else { self.fetch(cid, path).await? };
-        let ImportTarget { actor, upload, options } = &self.target;
+        if cid == self.root || self.basis.contains(&cid) {
+            let _slot = self.slots.acquire().await;
+            let local = if cid == self.root {
+                Some(root_block.clone())
+            } else {
+                self.read_basis(cid).await
+            };
+            if let Some(bytes) = local {
+                return self.store(cid, bytes).await;
+            }
+        }
+        let (bytes, _wanted) = self.fetch(path).await?;
         let _slot = self.slots.acquire().await;
-        put_block(&self.context.objects, actor, *upload, (cid, bytes.clone()), *options).await?;
+        self.store(cid, bytes).await
+    }
+
+    async fn store(&self, cid: Cid, bytes: Bytes) -> Result<Bytes, Fault> {
+        let ImportTarget { actor, upload, options } = &self.target;
+        Box::pin(put_block(&self.context.objects, actor, *upload, (cid, bytes.clone()), *options))
+            .await?;
+        // An origin can name a block without having it, so only fetched ones are passed on.
+        if let Some(swarm) = self.options.swarm.filter(|_| !self.basis.contains(&cid)) {
+            swarm.offer(cid);
+        }
         Ok(bytes)
     }
 
-    async fn fetch(&self, cid: Cid, path: Vec<Cid>) -> Result<Bytes, Fault> {
-        if self.basis.contains(&cid) {
-            let _slot = self.slots.acquire().await;
-            // The basis may be damaged or have been collected.
-            if let Ok(bytes) = Box::pin(block(&self.context.objects, Root::Bare(cid))).await {
-                return Ok(bytes);
+    /// The basis may be damaged or have been collected.
+    async fn read_basis(&self, cid: Cid) -> Option<Bytes> {
+        let cid = self.basis.get(&cid)?;
+        Box::pin(block(&self.context.objects, Root::Bare(*cid))).await.ok()
+    }
+
+    async fn fetch(&self, path: Vec<Cid>) -> Result<(Bytes, Option<WantedBlock<'_>>), Fault> {
+        let from_origin = || {
+            Box::pin(async {
+                let remote = self.remote.get_or_try_init(|| Box::pin(self.find_sources())).await?;
+                remote.get(path.clone()).await
+            })
+        };
+        let (bytes, wanted) = match self.options.swarm {
+            Some(swarm) => {
+                let fetch = swarm.fetch(self.context, self.catalogs, path.clone(), from_origin);
+                let (bytes, wanted) = Box::pin(fetch).await?;
+                (bytes, Some(wanted))
             }
-        }
-        let remote = self.remote.get_or_try_init(|| Box::pin(self.find_sources())).await?;
-        let bytes = remote.get(path).await?;
+            None => (from_origin().await?, None),
+        };
         self.context.metrics.fetched_bytes.inc_by(bytes.len() as u64);
-        Ok(bytes)
+        Ok((bytes, wanted))
     }
 
     async fn find_sources(&self) -> Result<RemoteDag<E>, Fault> {

@@ -17,6 +17,7 @@ pub(crate) struct FederationMetrics {
     pub(crate) fetches: Counter,
     pub(crate) fetches_failed: Counter,
     pub(crate) fetched_bytes: Counter,
+    pub(crate) mirrored_bytes: Counter,
 }
 
 impl FederationMetrics {
@@ -58,6 +59,11 @@ impl FederationMetrics {
             ("catalog_fetches", "Fetches of remote content started", &self.fetches),
             ("catalog_fetch_failures", "Failed fetches of remote content", &self.fetches_failed),
             ("catalog_fetched_bytes", "Bytes of remote content delivered", &self.fetched_bytes),
+            (
+                "catalog_mirrored_bytes",
+                "Bytes of followed files received from other mirrors",
+                &self.mirrored_bytes,
+            ),
         ];
         for (name, help, counter) in rows {
             registry.register(name, help, counter.clone());

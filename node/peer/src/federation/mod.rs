@@ -10,7 +10,7 @@
 //!
 //! `registry` tracks remote clusters and schedules a `pull` or a `remote_summary` for each. Its header explains
 //! how catalogs spread. `fetch` downloads remote content from the peers that `sources` finds, `caches` avoids
-//! repeated lookups, and `import` stores the content locally.
+//! repeated lookups, and `import` stores the content locally. In a `swarm`, the mirrors of a folder fetch it from each other.
 //!
 //! `content_client` and `content_server` are the two sides of a search inside published documents.
 //!
@@ -43,6 +43,7 @@ mod remote_summary;
 mod saved_contacts;
 mod server;
 mod sources;
+mod swarm;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
@@ -75,6 +76,7 @@ pub(crate) use provide::provide;
 pub(crate) use registry::run_registry;
 pub(crate) use saved_contacts::keep_contacts;
 pub(crate) use server::{FolderCoverage, PublicSearch, serve};
+pub(crate) use swarm::Membership;
 
 use node_services::index::Index;
 
@@ -87,6 +89,7 @@ use copy_server::Budget;
 use friends::Links;
 use local_catalog::LocalCatalog;
 use registry::RegistryEvent;
+use swarm::Swarms;
 
 /// A shared handle to the local catalog and the known remote catalogs.
 #[derive(Clone, Debug)]
@@ -104,6 +107,7 @@ pub struct Catalogs {
     lookups: Arc<Semaphore>,
     block_client: BlockClient,
     block_server: BlockServer,
+    swarms: Swarms,
     /// Clusters whose catalogs were used since the registry last checked.
     used: Arc<Mutex<BTreeSet<ClusterId>>>,
     summaries: Arc<Mutex<Summaries>>,
@@ -147,6 +151,7 @@ impl Catalogs {
             lookups,
             block_client: BlockClient::default(),
             block_server: BlockServer::default(),
+            swarms: Swarms::default(),
             used,
             summaries,
             decoding: Arc::default(),

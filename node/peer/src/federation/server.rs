@@ -17,7 +17,8 @@ use parking_lot::Mutex;
 use protocol_base::format::Blob;
 use protocol_base::{Cid, Fault, Kind, PeerId, TokenBucket};
 use protocol_federation::catalog::{
-    CopyRequest, Head, OverlayRequest, OverlayResponse, RemainingEntries, SignedEntry, Tally,
+    CopyRequest, Head, OverlayRequest, OverlayResponse, ProviderKey, RemainingEntries, SignedEntry,
+    Tally,
 };
 use protocol_federation::follow::{Coverage, FollowerRequest, MirrorRequest, MirrorResponse};
 use protocol_federation::search::{ContentRequest, Query};
@@ -30,7 +31,7 @@ use tracing::debug;
 
 use super::copy_server::{serve_copy, serve_own};
 use super::local_catalog::{EntryList, LocalCatalog, signed};
-use super::{Catalogs, FederationContext, friends};
+use super::{Catalogs, FederationContext, friends, swarm};
 use crate::objects::block_at_path;
 
 /// Requests served concurrently.
@@ -238,6 +239,25 @@ async fn dispatch<E: Env>(
             MirrorRequest::Coverage { folder, unlisted } => {
                 MirrorResponse::Coverage(Box::pin(folders.coverage(folder, unlisted)).await?)
             }
+            // What only friends may read stays out of every swarm.
+            MirrorRequest::Join { .. } | MirrorRequest::Blocks { .. }
+                if !context.is_open().await =>
+            {
+                return Ok(OverlayResponse::NotFound);
+            }
+            MirrorRequest::Join { swarm: key, addresses } => MirrorResponse::Mirrors(
+                swarm::introduce(env, catalogs, (ProviderKey(key), from), addresses),
+            ),
+            MirrorRequest::Blocks { swarm: key, addresses, files } => {
+                let files = swarm::describe_blocks(
+                    context,
+                    catalogs,
+                    (ProviderKey(key), from),
+                    addresses,
+                    files,
+                );
+                MirrorResponse::Blocks(files.await?)
+            }
         };
         return response
             .to_overlay()
@@ -289,7 +309,9 @@ async fn dispatch<E: Env>(
             capacity.run(env, entries).await
         }
         OverlayRequest::Block { root, path } => public_block(context, root, path).await,
-        OverlayRequest::Parts(request) => catalogs.block_server.respond(context, &request).await,
+        OverlayRequest::Parts(request) => {
+            catalogs.block_server.respond(context, catalogs, &request).await
+        }
         OverlayRequest::Changes { after, has, .. } => {
             capacity.run(env, changes(context, own, after, has)).await
         }

@@ -115,15 +115,24 @@ fn lock(sources: &Mutex<Sources>) -> MutexGuard<'_, Sources> {
     sources.lock()
 }
 
-/// Returns the catalog entries for `root`.
-pub(super) async fn entries_of<E: Env>(
+/// Returns the entries for `root` in the stored catalogs.
+pub(super) async fn indexed_entries<E: Env>(
     context: &FederationContext<E>,
     catalogs: &Catalogs,
     root: Cid,
 ) -> Result<Vec<Document>, Fault> {
     let Some(index) = catalogs.index().cloned() else { return Ok(Vec::new()) };
-    let found = context.env.compute(move || guarded(|| index.listed(&root, LISTED_MAX))).await;
-    Ok(found?.into_iter().chain(catalogs.caches.remote_hit(&root)).collect())
+    context.env.compute(move || guarded(|| index.listed(&root, LISTED_MAX))).await
+}
+
+/// Like [`indexed_entries`], with a hit of a recent remote search.
+pub(super) async fn entries_of<E: Env>(
+    context: &FederationContext<E>,
+    catalogs: &Catalogs,
+    root: Cid,
+) -> Result<Vec<Document>, Fault> {
+    let indexed = indexed_entries(context, catalogs, root).await?;
+    Ok(indexed.into_iter().chain(catalogs.caches.remote_hit(&root)).collect())
 }
 
 /// Returns candidate sources: peers of `origin` and of the clusters in `listed` (from

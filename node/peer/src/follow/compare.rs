@@ -23,6 +23,7 @@ use crate::federation::FederationContext;
 pub(super) struct Inputs {
     pub(super) follow: Follow,
     pub(super) publishes: bool,
+    pub(super) is_mirror: bool,
     pub(super) adoption: Adoption,
     pub(super) exactness: Option<Exactness>,
     pub(super) expects_publication: bool,

@@ -7,18 +7,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use node_runtime::env::Env;
+use node_services::meta::Freshness;
 use node_services::work::{Inbox, SuitabilityFn, Task, Work, run_in_memory};
 use protocol_base::limits::WORK_REASON_BYTES_MAX;
 use protocol_base::{Fault, Kind, OwnerId, PeerId};
 use protocol_blocks::work::{Affinity, ImportJob, Job, JobAction, LeaseId, Outcome, Policy};
 use protocol_federation::catalog::Reachability;
 use protocol_federation::follow::Import;
-use protocol_metadata::metadata::Actor;
+use protocol_metadata::metadata::follows::{self, FollowCopy};
 use protocol_metadata::metadata::s3::UserMetadata;
+use protocol_metadata::metadata::{Actor, Source, query};
 use tokio::sync::mpsc;
 
 use super::Follows;
-use crate::federation::{self, FederationContext, ImportOptions, ImportTarget};
+use crate::federation::{self, FederationContext, ImportOptions, ImportTarget, Membership};
 use crate::objects::{UploadOptions, begin_upload, dry_run, end_upload, new_request, refer};
 use crate::repair::follow_peers;
 use node_services::work::WorkQueue;
@@ -31,6 +33,11 @@ const STALLED_MAX: usize = 32;
 const STEAL_PAUSE_MAX: Duration = Duration::from_millis(1_500);
 /// How often a running import checks that it is still wanted.
 const CANCEL_CHECK_INTERVAL: Duration = Duration::from_secs(3);
+
+/// A smaller file arrives sooner than the other mirrors' answers about it.
+const SWARM_BYTES_MIN: u64 = 256 << 10;
+const DATE_RETRIES: u32 = 30;
+const DATE_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Removes a job's details when its submitter stops waiting, which cancels a running import.
 struct QueuedImport<'a, E: Env> {
@@ -140,6 +147,23 @@ impl<E: Env> Follows<E> {
         }
     }
 
+    /// Returns the swarm of a file that is large enough to gain from one, and will be public.
+    async fn membership_for(&self, copy: &FollowCopy) -> Result<Option<Membership>, Fault> {
+        if !copy.record.is_published || copy.content.size < SWARM_BYTES_MIN {
+            return Ok(None);
+        }
+        let (id, name) = (copy.record.follow, copy.name.clone());
+        let read = move |state: &dyn Source| {
+            let Some(follow) = follows::query::follow(state, id)? else { return Ok(None) };
+            // A copy that its user unpublished stays private.
+            let is_private =
+                query::object(state, &name.bucket, &name.key)?.is_some_and(|it| !it.public);
+            Ok((!is_private && follows::query::is_mirror(state, &follow)?).then_some(follow))
+        };
+        let follow = self.context.meta.read(Freshness::Local, read).await?;
+        Ok(follow.map(|it| Membership::new(&self.context, &self.catalogs, &it)))
+    }
+
     async fn import(&self, import: &Import, upload: OwnerId) -> Result<(), Fault> {
         let FederationContext { env, meta, objects, .. } = &self.context;
         let Import { origin, copy, basis, original } = import;
@@ -148,17 +172,26 @@ impl<E: Env> Follows<E> {
         dry_run(meta, new_request(env), &[undated], &Actor::System).await?;
         let target =
             ImportTarget { actor: Actor::System, upload, options: UploadOptions::default() };
+        let root = copy.content.root;
+        // The file is offered until it is committed, so that other mirrors see no gap.
+        let swarm = self.membership_for(copy).await?.map(|it| it.open(root));
         let options = ImportOptions {
             basis: *basis,
             size_max: Some(copy.content.size),
             origin: Some(*origin),
+            swarm: swarm.as_ref(),
         };
-        let root = copy.content.root;
         let date = async {
-            match original.as_ref() {
-                Some(it) => federation::date_of(env, &self.catalogs, *origin, it, root).await,
-                None => Ok(UserMetadata::default()),
+            let Some(original) = original else { return Ok(UserMetadata::default()) };
+            // A failure would discard the blocks. An origin that has stopped soon counts as offline.
+            for _ in 0..DATE_RETRIES {
+                match federation::date_of(env, &self.catalogs, *origin, original, root).await {
+                    Err(fault) if fault.kind == Kind::Unavailable => {}
+                    result => return result,
+                }
+                env.sleep_until(env.now().after(DATE_RETRY_DELAY)).await;
             }
+            federation::date_of(env, &self.catalogs, *origin, original, root).await
         };
         let content = federation::import(&self.context, &self.catalogs, root, target, options);
         let (_, date) = futures::future::try_join(Box::pin(content), Box::pin(date)).await?;

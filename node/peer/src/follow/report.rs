@@ -176,6 +176,9 @@ impl Progress {
         if inputs.is_some_and(|it| it.follow.publish && !it.publishes) {
             message += " The origin shares with friends only, so the copy is not published.";
         }
+        if inputs.is_some_and(|it| it.publishes && !it.follow.friends_only && !it.is_mirror) {
+            message += " Your audience is friends, so other mirrors get nothing from this copy.";
+        }
         let first_local_edit = inputs.zip(counts.first_local_edit.as_ref());
         let diagnosis = FollowDiagnosis {
             cause: self.stall_cause(),

@@ -25,12 +25,14 @@ use super::publication::PublicationCheck;
 use super::report::Progress;
 use super::steps::{StepOutcome, run_step};
 use super::{Follows, POLL_INTERVAL};
-use crate::federation::{FederationContext, NOTICE_INTERVAL, send_notice};
+use crate::federation::{FederationContext, Membership, NOTICE_INTERVAL, send_notice};
 
 /// Steps in flight. Imports beyond one peer's slots are there to be stolen.
 const RUNNING_MAX: usize = 32;
 /// Imports of at least [`LARGE_BYTES`] in flight for each peer. The other slots stay free for small files.
 const LARGE_PER_PEER: usize = 3;
+/// A mirror needs more, so that it has blocks to exchange while it waits for the origin's.
+const LARGE_PER_MIRROR: usize = 7;
 const LARGE_BYTES: u64 = 4 << 20;
 
 /// After a comparison, the next one waits this many times as long as it worked, up to [`RETRY_MAX`].
@@ -73,6 +75,8 @@ struct FollowTask<E: Env> {
     /// Local and remote roots whose bytes differ. A plan keeps at most one pair for each file.
     unequal: BTreeSet<(Cid, Cid)>,
     publication: PublicationCheck,
+    /// Lets other mirrors find this cluster, also once its copy is complete.
+    membership: Option<Membership>,
     retry_delay: Duration,
     retry_at: Instant,
     rest_until: Instant,
@@ -90,6 +94,7 @@ pub(super) async fn run<E: Env>(follows: Follows<E>, work: Work, follow: Follow)
         inputs: Inputs {
             follow,
             publishes: false,
+            is_mirror: false,
             adoption: Adoption::default(),
             exactness: None,
             expects_publication: false,
@@ -110,6 +115,7 @@ pub(super) async fn run<E: Env>(follows: Follows<E>, work: Work, follow: Follow)
         failed: BTreeSet::new(),
         unequal: BTreeSet::new(),
         publication: PublicationCheck::default(),
+        membership: None,
         retry_delay: RETRY_MIN,
         retry_at: Instant::ZERO,
         rest_until: Instant::ZERO,
@@ -154,6 +160,7 @@ impl<E: Env> FollowTask<E> {
             let is_paused = accounts::query::state(state, &follow.user)? != AccountState::Active;
             let inputs = Inputs {
                 publishes: query::publishes(state, &follow)?,
+                is_mirror: query::is_mirror(state, &follow)?,
                 adoption: query::adoption(state, id)?,
                 exactness: query::exactness(state, id)?,
                 expects_publication: query::expects_publication(state, id)?,
@@ -243,6 +250,9 @@ impl<E: Env> FollowTask<E> {
         }
         self.inputs.take_counts_of(&inputs);
         if inputs != self.inputs || reach != self.progress.reach {
+            let Follows { context, catalogs, .. } = &self.follows;
+            self.membership =
+                inputs.is_mirror.then(|| Membership::new(context, catalogs, &inputs.follow));
             self.inputs = inputs;
             self.publication = PublicationCheck::default();
             self.progress.reach = reach;
@@ -326,7 +336,8 @@ impl<E: Env> FollowTask<E> {
 
     fn start_steps(&mut self) {
         let peers = self.follows.context.peers.view().peers().len();
-        let large_max = (LARGE_PER_PEER * peers).min(RUNNING_MAX / 2);
+        let per_peer = if self.inputs.is_mirror { LARGE_PER_MIRROR } else { LARGE_PER_PEER };
+        let large_max = (per_peer * peers).min(RUNNING_MAX / 2);
         while self.running.len() < RUNNING_MAX {
             let may_be_large = self.running_large.len() < large_max;
             let large = self.large_steps.pop_front_if(|_| may_be_large);

@@ -10,6 +10,7 @@ use core::time::Duration;
 use protocol_base::cid::{Cid, Codec};
 use protocol_base::limits::{PROVIDE_EVERY, PROVIDE_PAUSE, PROVIDERS_OF_ROOT};
 use protocol_base::{ClusterId, PeerId, Prng};
+use protocol_metadata::metadata::follows::Folder;
 
 /// The DHT key under which a root is announced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,6 +36,14 @@ impl ProviderKey {
     #[must_use]
     pub fn of_catalog(cluster: ClusterId) -> Self {
         let text = [&b"shoal catalog provider 1\0"[..], cluster.as_bytes()].concat();
+        Self(*Cid::of(Codec::Raw, &text).digest())
+    }
+
+    /// Returns the key under which the mirrors of a folder find each other.
+    #[must_use]
+    pub fn of_folder(origin: ClusterId, folder: &Folder) -> Self {
+        let name = folder.to_string();
+        let text = [&b"shoal mirror provider 1\0"[..], origin.as_bytes(), name.as_bytes()].concat();
         Self(*Cid::of(Codec::Raw, &text).digest())
     }
 

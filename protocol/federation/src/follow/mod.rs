@@ -21,14 +21,19 @@ mod mirror_message;
 mod plan;
 mod ranges;
 mod removals;
+mod swarm;
 mod trail;
 
 pub use announcement::Announcement;
 pub use cache::{ComparisonCache, RANGE_ROWS, local_versions};
 pub use message::{FollowerRequest, Stall};
-pub use mirror_message::{Coverage, MirrorRequest, MirrorResponse};
+pub use mirror_message::{
+    ADDRESSES_MAX, BlockState, Coverage, FileState, MIRRORS_MAX, MirrorRequest, MirrorResponse,
+    WantedFile,
+};
 pub use plan::{
     Candidate, Counts, Import, LocalFile, Original, Page, Plan, Planner, RemoteFile, Step, Terms,
     local_files,
 };
 pub use ranges::Span;
+pub use swarm::{Attempt, Supplier, Swarm};

@@ -43,7 +43,7 @@ pub(in crate::federation) fn peer_of(contact: &str) -> Option<PeerId> {
 }
 
 /// Groups contacts by peer, in their order.
-pub(super) fn by_peer(contacts: &[String]) -> Vec<Vec<String>> {
+pub(in crate::federation) fn by_peer(contacts: &[String]) -> Vec<Vec<String>> {
     let mut groups: Vec<Vec<String>> = Vec::new();
     for contact in contacts.iter().take(CONTACTS_MAX) {
         match groups.iter_mut().find(|group| peer_of(&group[0]) == peer_of(contact)) {

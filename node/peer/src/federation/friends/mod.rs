@@ -28,7 +28,7 @@ pub(super) use followers::respond_to_follower;
 pub(crate) use followers::{
     NOTICE_INTERVAL, coverage_by, date_of, is_published_by, newest_version, send_notice,
 };
-pub(super) use greeting::{peer_of, respond};
+pub(super) use greeting::{by_peer, peer_of, respond};
 pub(super) use invitation::admit;
 pub use invitation::reply_hash;
 pub(crate) use invitation::{new_ticket, own_contacts, redeem};
@@ -36,7 +36,7 @@ pub(super) use links::Links;
 pub use links::{FriendLink, FriendStatus};
 pub use survey::{NameRecord, Survey};
 
-use self::greeting::{ask_any, by_peer, greet, own_greeting, own_roster};
+use self::greeting::{ask_any, greet, own_greeting, own_roster};
 use self::links::Contact;
 use self::survey::survey;
 use super::provide::online;

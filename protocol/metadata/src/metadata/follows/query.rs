@@ -98,6 +98,14 @@ pub fn publishes(source: &dyn Source, follow: &Follow) -> Result<bool, SourceErr
     reaches_only_friends(source, &follow.to.bucket)
 }
 
+/// Returns whether a follow may pass on blocks before their files are complete. It must publish to everyone
+/// what its origin does too.
+pub fn is_mirror(source: &dyn Source, follow: &Follow) -> Result<bool, SourceError> {
+    Ok(follow.publish
+        && !follow.friends_only
+        && friends::query::audience(source)? == Audience::Everyone)
+}
+
 /// Returns whether only friends can read what a bucket publishes.
 pub(in crate::metadata) fn reaches_only_friends(
     source: &dyn Source,
