@@ -36,7 +36,10 @@ const GROUPS: [(&str, &[&str]); 7] = [
         ],
     ),
     ("Automate", &["update", "write", "append", "watch", "lock", "webhook"]),
-    ("Publish and exchange", &["publish", "unpublish", "friend", "follow", "catalog", "car"]),
+    (
+        "Publish and exchange",
+        &["publish", "unpublish", "freeze", "friend", "follow", "catalog", "car"],
+    ),
     ("Control access", &["user", "group", "grant", "key", "session", "oidc", "audit"]),
     (
         "Run the cluster",

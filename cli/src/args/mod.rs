@@ -40,8 +40,8 @@ pub(crate) use admin::{
 };
 pub(crate) use car::CarCommand;
 pub(crate) use object::{
-    Activity, Append, Cat, Copy, Download, List, Move, Publish, PublishTargets, Remove, Restore,
-    Search, Stat, Tags, Update, Upload, Versions, Write,
+    Activity, Append, Cat, Copy, Download, Freeze, List, Move, Publish, PublishTargets, Remove,
+    Restore, Search, Stat, Tags, Update, Upload, Versions, Write,
 };
 
 /// Store, retrieve and search files in a Shoal cluster
@@ -373,6 +373,13 @@ pub(crate) enum Command {
                       Copies that were already downloaded are unaffected."
     )]
     Unpublish(PublishTargets),
+    /// Store a folder as it is now as an immutable tree, and print its CID
+    #[command(
+        after_help = "Examples:\n  shoal freeze Survey --to Releases/survey-1.0\n  shoal freeze Survey\n\n\
+                      No file is sent or stored again, and the tree stays when the folder changes. \
+                      Others can read it once you publish it or the folder that holds it."
+    )]
+    Freeze(Freeze),
     /// Link this cluster with the clusters of friends
     #[command(subcommand, after_help = "Example: shoal friend invite --as ben")]
     Friend(friend::FriendCommand),

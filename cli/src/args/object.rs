@@ -274,6 +274,15 @@ pub(crate) struct Search {
 }
 
 #[derive(Debug, Args)]
+pub(crate) struct Freeze {
+    /// The folder or bucket
+    pub(crate) folder: RemotePath,
+    /// A new name for the tree [default: keep it as a pin]
+    #[arg(long, value_name = "NAME")]
+    pub(crate) to: Option<RemotePath>,
+}
+
+#[derive(Debug, Args)]
 pub(crate) struct Publish {
     #[command(flatten)]
     pub(crate) targets: PublishTargets,

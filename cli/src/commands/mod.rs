@@ -19,7 +19,7 @@ use cli_client::profile;
 use self::access::{audit, grant, group, key, oidc, session, user};
 use self::automate::{lock, patch, update, watch, webhook};
 use self::everyday::{backup, download, folder, login, ls, mount, search, share, sync, upload};
-use self::exchange::{car, catalog, follow, friend, publish};
+use self::exchange::{car, catalog, follow, freeze, friend, publish};
 use self::files::{
     activity, bucket, cat, check, copy, du, home, mkdir, operation, restore, rm, stat, tag, trash,
     unreadable, versions,
@@ -103,6 +103,7 @@ async fn remote(paths: &Resolver<'_>, command: &Command, json: bool) -> Result<(
             Box::pin(publish::run(paths, &args.targets, Some(args), json)).await
         }
         Command::Unpublish(args) => Box::pin(publish::run(paths, args, None, json)).await,
+        Command::Freeze(args) => Box::pin(freeze::run(paths, args, json)).await,
         Command::Friend(subcommand) => Box::pin(friend::run(endpoints, subcommand, json)).await,
         Command::Follow(subcommand) => Box::pin(follow::run(paths, subcommand, json)).await,
         Command::Car(subcommand) => Box::pin(car::run(paths, subcommand, json)).await,

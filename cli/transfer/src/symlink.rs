@@ -16,13 +16,11 @@ use protocol_api::{Object, User, UserKey};
 use protocol_base::{Cid, Codec, Fault};
 use serde::{Deserialize, Serialize};
 
+pub use protocol_base::dag::symlink::{MARK_ENTRY, TARGET_BYTES_MAX};
+
 pub use self::reach::reach;
 use crate::remote::Folder;
 
-/// The user metadata that marks a symlink. Its value is `LEVELS_UP:SIGNATURE`.
-pub const MARK_ENTRY: &str = "shoal-symlink";
-/// The longest target that Linux accepts.
-pub const TARGET_BYTES_MAX: u64 = 4095;
 /// The most links that Linux follows for one path.
 const LINKS_MAX: usize = 40;
 

@@ -12,11 +12,11 @@ use futures::stream::{self, FuturesUnordered, StreamExt};
 use protocol_api::Object;
 use protocol_base::dag::directory::{Entry, Listing};
 use protocol_base::dag::{BlockPaths, Content, symlink};
+use protocol_base::limits::{TREE_DEPTH_MAX, TREE_ENTRIES_MAX};
 use protocol_base::{Cid, Codec, Fault, Kind};
 
 use crate::dag::{dag_fault, links_of};
 use crate::symlink::{MARK_ENTRY, unsigned_mark};
-use crate::upload::tree::{TREE_DEPTH_MAX, TREE_ENTRIES_MAX};
 use protocol_metadata::metadata::DIRECTORY_TYPE;
 
 /// A file or directory, and the way to its blocks.

@@ -168,3 +168,33 @@ async fn a_published_folder_lists_its_files_and_nothing_else() {
         daemon.guest(&format!("GET /public/lab/{path}")).expect(404).await;
     }
 }
+
+#[tokio::test]
+async fn a_frozen_folder_keeps_its_files_and_fails_as_a_whole() {
+    let daemon = Daemon::start(&[]).await;
+    let large = "x".repeat((1 << 20) + 1);
+    for (key, body) in [("a/large", &*large), ("a/empty", ""), ("b/", ""), (".Trashes/old", "old")]
+    {
+        daemon.put(&format!("box/set/{key}"), body).await;
+    }
+    let freeze = |to: Option<&str>| {
+        let body = json!({ "folder": { "bucket": "box", "prefix": "set/" }, "to": to });
+        daemon.admin("POST /api/v1/freeze").json(&body)
+    };
+    let named = || freeze(Some("box/1.0")).header("x-shoal-request", &"1".repeat(32));
+    let frozen = named().expect(201).await.json();
+    assert_eq!(frozen["files"], 2);
+    assert_eq!(named().expect(201).await.json(), frozen);
+    freeze(Some("box/1.0")).expect(412).await;
+    assert_eq!(freeze(None).expect(201).await.json(), frozen);
+
+    daemon.put("box/set/a", "a file beside the folder of that name").await;
+    freeze(Some("box/2.0")).expect(400).await;
+    daemon.admin("GET /api/v1/objects/box/2.0?meta").expect(404).await;
+
+    let delete = json!({ "op": "delete", "folder": { "bucket": "box", "prefix": "set/" } });
+    daemon.admin("POST /api/v1/operations?wait_ms=20000").json(&delete).expect(200).await;
+    freeze(None).expect(404).await;
+    let path = format!("GET /ipfs/{}/a/large", frozen["cid"].as_str().unwrap());
+    assert_eq!(daemon.admin(&path).expect(200).await.body, large);
+}

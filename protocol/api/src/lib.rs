@@ -31,6 +31,7 @@ mod endpoints;
 mod file_attributes;
 mod file_grant;
 mod follow;
+mod freeze;
 mod friend;
 mod fsck;
 pub mod gateway;
@@ -110,6 +111,7 @@ pub use file_grant::{
 pub use follow::{
     AddFollow, FollowDiagnosis, FollowInfo, FollowList, FollowState, SetFollow, StalledFollower,
 };
+pub use freeze::{FreezeRequest, Frozen};
 pub use friend::{
     AddFriend, AddedFriend, Audience, Connectivity, Exposure, FriendInfo, FriendList, FriendTicket,
     InviteFriend, LinkRecord, NameLookup, Reach, RenameFriend,

@@ -26,6 +26,7 @@ const OBJECTS: u64 = 2 * BUCKET_SCAN_STEP as u64 + 10;
 
 const INVALID: i32 = 2;
 const NOT_FOUND: i32 = 3;
+const CONFLICT: i32 = 4;
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let options = UpOptions { clusters: 2, nodes: vec![3, 2], ..UpOptions::default() };
@@ -154,6 +155,11 @@ async fn directory(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<()> {
         fs::read_link(files.join("copy/link"))? == Path::new("nested/deeper/large"),
         "bad link"
     );
+
+    command(cluster, "b1", "sync copy shoal://kept/files").await?;
+    let freeze = "freeze kept/files --to kept/release";
+    ensure!(command(cluster, "b0", freeze).await?.out.trim() == root, "the frozen tree differs");
+    exits(cluster, "b0", CONFLICT, freeze).await?;
 
     command(cluster, "b1", "user create ann --restricted=false").await?;
     command(cluster, "b1", "bucket set kept --private=false").await?;

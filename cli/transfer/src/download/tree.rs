@@ -16,6 +16,7 @@ use cli_client::endpoint::Endpoints;
 use cli_client::origin::Origin;
 use futures::stream::{FuturesUnordered, StreamExt};
 use protocol_base::dag::{ByteRange, Content, symlink};
+use protocol_base::limits::{TREE_DEPTH_MAX, TREE_ENTRIES_MAX};
 use protocol_base::{Cid, Fault, Kind};
 
 use super::fetch::{Fetch, FetchError};
@@ -23,7 +24,6 @@ use super::partial::{parent_of, sync_parent};
 use crate::JOBS_DEFAULT;
 use crate::dag::{dag_fault, links_of};
 use crate::tree::entries;
-use crate::upload::tree::{TREE_DEPTH_MAX, TREE_ENTRIES_MAX};
 
 /// An entry that has yet to be fetched.
 #[derive(Debug)]

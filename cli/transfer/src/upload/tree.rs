@@ -1,7 +1,6 @@
 //! Uploads a directory tree as one UnixFS DAG. Nothing is committed until every block is stored.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::path::Path;
 use std::time::Duration;
@@ -12,8 +11,9 @@ use cli_client::endpoint::BLOCK_REQUESTS_MAX;
 use cli_client::request::{ApiRequest, Preconditions};
 use futures::stream::{self, StreamExt, TryStreamExt};
 use protocol_api::{Object, ObjectOp};
-use protocol_base::dag::directory::{self, Entry};
+use protocol_base::dag::directory::Tree;
 use protocol_base::dag::{Block, Root, symlink};
+use protocol_base::limits::{TREE_DEPTH_MAX, TREE_ENTRIES_MAX};
 use protocol_base::{Cid, Codec, Fault, Kind};
 use protocol_metadata::metadata::DIRECTORY_TYPE;
 
@@ -26,10 +26,6 @@ use crate::report::Report;
 use crate::scan::{EntryKind, Scan, VANISHED};
 use crate::upload::options::Labels;
 
-/// The most levels of directories in a tree that is stored as one DAG.
-pub(crate) const TREE_DEPTH_MAX: usize = 256;
-/// The most entries in a tree that is stored as one DAG.
-pub(crate) const TREE_ENTRIES_MAX: usize = 200_000;
 /// How often to renew leases. This is well below the default lease duration of five minutes.
 const RENEW_INTERVAL: Duration = Duration::from_secs(90);
 
@@ -121,34 +117,19 @@ struct TreeUpload<'a> {
     staged: RefCell<Vec<StagedFile>>,
 }
 
-/// The entries uploaded so far in each directory, keyed by the directory's relative path.
-#[derive(Default)]
-struct Directories(BTreeMap<String, Vec<Entry>>);
-
-impl Directories {
-    fn add(&mut self, path: &str, root: Root) {
-        let (parent, name) = path.rsplit_once('/').unwrap_or(("", path));
-        let entry = Entry { name: name.to_owned(), cid: root.cid, dag_bytes: root.dag_bytes };
-        self.0.entry(parent.to_owned()).or_default().push(entry);
-    }
-
-    fn build(&mut self, path: &str, blocks: &mut Vec<Block>) -> Result<Root, Fault> {
-        directory::build(self.0.remove(path).unwrap_or_default(), blocks).map_err(|error| {
-            Fault::new(error.kind(), format!("cannot upload directory ./{path}: {error}"))
-        })
-    }
-}
-
 impl TreeUpload<'_> {
     async fn store(&self, object: Option<TreeObject<'_>>) -> Result<Option<StoredTree>, Fault> {
-        let directories = RefCell::new(Directories::default());
+        let directories = RefCell::new(Tree::default());
         let store_entry = async |(relative, kind): (&String, &EntryKind)| {
             let path = self.path.join(relative);
             let root = match kind {
                 EntryKind::File { .. } => self.file(&path).await?,
                 EntryKind::Symlink { .. } => self.symlink(&path).await?,
-                EntryKind::Directory
-                | EntryKind::Partial
+                EntryKind::Directory => {
+                    directories.borrow_mut().add_directory(relative);
+                    return Ok(());
+                }
+                EntryKind::Partial
                 | EntryKind::Skipped(_)
                 | EntryKind::Unsupported(_)
                 | EntryKind::Excluded => return Ok(()),
@@ -163,15 +144,10 @@ impl TreeUpload<'_> {
         if self.report.is_stopped() {
             return Ok(None);
         }
-        let (mut directories, mut blocks) = (directories.into_inner(), Vec::new());
-        // In reverse order, children come before their parent.
-        for (path, kind) in self.scan.entries.iter().rev() {
-            if *kind == EntryKind::Directory {
-                let root = directories.build(path, &mut blocks)?;
-                directories.add(path, root);
-            }
-        }
-        let root = directories.build("", &mut blocks)?;
+        let mut blocks = Vec::new();
+        let root = directories.into_inner().build(&mut blocks).map_err(|(path, error)| {
+            Fault::new(error.kind(), format!("cannot upload directory ./{path}: {error}"))
+        })?;
         let puts =
             stream::iter(&blocks).map(|block| self.lease.put(self.uploader, block, self.operation));
         puts.buffer_unordered(BLOCK_REQUESTS_MAX).try_collect::<()>().await?;

@@ -29,7 +29,8 @@ mod exposure;
 mod facts;
 mod file_grants;
 mod follows;
-pub(crate) mod friend_replies;
+pub(crate) mod freeze;
+mod friend_replies;
 mod friends;
 mod fsck;
 mod gc;
@@ -200,6 +201,7 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, listeners: Listeners) -
         .routes(routes!(classes::list))
         .routes(routes!(content::read, content::pin, content::set, content::delete))
         .routes(routes!(content::import))
+        .routes(routes!(freeze::freeze))
         .routes(routes!(blocks::read, blocks::store))
         .routes(routes!(blocks::begin))
         .routes(routes!(blocks::end))

@@ -196,6 +196,7 @@ fn is_repeatable(path: &str) -> bool {
         "content",
         "trash",
         "operations",
+        "freeze",
         "locks",
         "cluster/peers",
         "cluster/encryption",

@@ -110,6 +110,8 @@ pub(crate) struct TransferState {
     pub(super) redundancy: RedundancyState,
     pub(super) thumbnails: Thumbnails,
     pub(super) history: tokio::sync::Mutex<HistoryCache>,
+    /// Held while a folder is frozen, because its listing is in memory.
+    pub(super) freezing: tokio::sync::Mutex<()>,
 }
 
 impl Default for TransferState {
@@ -125,6 +127,7 @@ impl TransferState {
             renewed: RenewalCache::default(),
             edit_queues: EditQueues::default(),
             history: Default::default(),
+            freezing: Default::default(),
             lost: LostContent::default(),
             coding: CodingMetrics::default(),
             direct: DirectState::default(),

@@ -10,6 +10,7 @@ mod download;
 mod edit;
 pub mod folders;
 mod forward_buffer;
+mod freeze;
 mod idempotency;
 mod join;
 mod late;
@@ -49,6 +50,7 @@ pub use write::{Body, Change, Description, pin_body, pin_content, put_body, put_
 pub(crate) use context::TransferState;
 pub(crate) use degraded::offline_storage_peer;
 pub use download::block_of;
+pub use freeze::{Frozen, freeze};
 pub use join::join_parts;
 pub use late::WriteTerms;
 pub use late::put_object_late;

@@ -210,7 +210,7 @@ fn bucket_of(op: &Op) -> Option<&BucketName> {
 
 /// Returns the form in which a commit first looks for its leaves: the one in which they were
 /// uploaded, even if the bucket's class has changed since.
-async fn form_to_commit<E: Env>(
+pub(super) async fn form_to_commit<E: Env>(
     context: &ObjectContext<E>,
     actor: &Actor,
     op: &Op,

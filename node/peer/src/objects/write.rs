@@ -133,7 +133,7 @@ pub async fn put_body<E: Env>(
 
 /// Rejects a doomed write before its body is read. The commit checks again. Returns the earlier
 /// result if this request is a retry.
-async fn precheck<E: Env>(
+pub(super) async fn precheck<E: Env>(
     context: &ObjectContext<E>,
     change: &Change,
     description: &Description,

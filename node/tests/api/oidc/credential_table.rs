@@ -45,10 +45,11 @@ const TABLE: &str = "
     issued-key      boss    tokens                   yes     yes    yes     yes    yes";
 
 /// The other `POST` routes that create something or need no authentication.
-const NOT_CREDENTIALS: [&str; 10] = [
+const NOT_CREDENTIALS: [&str; 11] = [
     "alerts",
     "cluster/peers",
     "content",
+    "freeze",
     "friends",
     "groups",
     "invitation/check",

@@ -305,6 +305,10 @@ fn native(row: &Row) -> Template {
         "dav" => Some(super::dav::request(row)),
         "trash" | "restore-plan" | "restore-check" | "activity" | "undo-plan" => request.trash(),
         "operations" => Some(request.operations()),
+        "freeze" => {
+            let body = json!({ "folder": { "bucket": "{bucket}", "prefix": "{filled}" } });
+            Some(send(row.operation).json(&body).shows("\"files\":1"))
+        }
         "friends" | "friend-invites" | "follows" | "remote" => request.friends(),
         _ => request.administration(),
     };

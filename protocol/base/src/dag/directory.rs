@@ -73,6 +73,45 @@ pub fn build(mut entries: Vec<Entry>, out: &mut Vec<Block>) -> Result<Root, DagE
     Ok(root)
 }
 
+/// The directories of a tree that is being built, by their paths from its root.
+#[derive(Debug, Default)]
+pub struct Tree(BTreeMap<String, Vec<Entry>>);
+
+impl Tree {
+    /// Adds a file, a symlink or a finished directory. Its parents are implied.
+    pub fn add(&mut self, path: &str, root: Root) {
+        let (parent, name) = split_path(path);
+        let entry = Entry { name: name.to_owned(), cid: root.cid, dag_bytes: root.dag_bytes };
+        self.0.entry(parent.to_owned()).or_default().push(entry);
+    }
+
+    /// Adds a directory, which may stay empty.
+    pub fn add_directory(&mut self, path: &str) {
+        self.0.entry(path.to_owned()).or_default();
+    }
+
+    /// Builds every directory, and appends their blocks to `out` with the root last.
+    ///
+    /// # Errors
+    /// The path of the directory that [`build`] refused, and why.
+    pub fn build(mut self, out: &mut Vec<Block>) -> Result<Root, (String, DagError)> {
+        // A directory sorts after its parent.
+        loop {
+            let (path, entries) = self.0.pop_last().unwrap_or_default();
+            let root = build(entries, out).map_err(|error| (path.clone(), error))?;
+            if path.is_empty() {
+                return Ok(root);
+            }
+            self.add(&path, root);
+        }
+    }
+}
+
+/// Returns the parent and the name. A leading slash stays in the name, which makes it invalid.
+fn split_path(path: &str) -> (&str, &str) {
+    path.rsplit_once('/').filter(|(parent, _)| !parent.is_empty()).unwrap_or(("", path))
+}
+
 /// Decodes one directory block. [`Listing`] reads a whole directory.
 ///
 /// Names are unique within a block, but a malicious DAG can repeat one across shards. Cost:

@@ -8,6 +8,11 @@ use super::pb::Node;
 use super::unixfs::{NodeKind, UnixFs};
 use crate::cid::{Cid, Codec};
 
+/// The user metadata that marks an object as a symlink. Its value is `LEVELS_UP:SIGNATURE`.
+pub const MARK_ENTRY: &str = "shoal-symlink";
+/// The longest target that Linux accepts.
+pub const TARGET_BYTES_MAX: u64 = 4095;
+
 /// Returns the block of a symlink that points to `target`.
 #[must_use]
 pub fn build(target: &[u8]) -> Block {

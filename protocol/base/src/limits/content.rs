@@ -40,6 +40,12 @@ pub const NODE_AHEAD_BYTES: u64 = 4 * DOWNLOAD_WINDOW_BYTES as u64;
 /// Interior nodes prefetched concurrently.
 pub const NODES_AHEAD_MAX: usize = 4;
 
+/// Most files and directories in a tree that is stored as one DAG.
+pub const TREE_ENTRIES_MAX: usize = 200_000;
+
+/// Most levels of directories in such a tree.
+pub const TREE_DEPTH_MAX: usize = 256;
+
 /// Largest flat directory block. Larger directories become HAMTs (IPIP-0499).
 pub const DIRECTORY_BYTES_MAX: usize = 262_144;
 

@@ -11,6 +11,7 @@ use serde::Serialize;
 
 use super::actor::Actor;
 use super::command::{Op, RequestId};
+use super::folders::Folder;
 use super::name::{ContentType, ObjectName, Tags};
 use super::precondition::Precondition;
 use super::s3::UserMetadata;
@@ -53,6 +54,8 @@ pub enum RequestParams<'a> {
     },
     /// An object's user metadata, which is mixed into the id derived for [`Self::Put`].
     Metadata(&'a UserMetadata),
+    /// A folder that is frozen, and the tree's name.
+    Freeze { folder: &'a Folder, to: Option<&'a ObjectName> },
 }
 
 impl RequestId {
