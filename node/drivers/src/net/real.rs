@@ -86,6 +86,7 @@ struct Inner {
     guests: Mutex<Option<mpsc::Receiver<GuestRequest>>>,
     overlay: Mutex<Option<mpsc::Receiver<GuestRequest>>>,
     gossip: Mutex<Option<mpsc::Receiver<Gossip>>>,
+    seen_strangers: Mutex<Option<mpsc::Receiver<String>>>,
     overlay_peers: Arc<Mutex<OverlayPeers>>,
     admission: Arc<Latest<Admission>>,
     friends: Arc<Latest<Vec<FriendPeers>>>,
@@ -146,7 +147,8 @@ impl RealNet {
         let (guests_in, guests) = mpsc::channel(GUESTS_WAITING_MAX);
         let (overlay_in, overlay) = mpsc::channel(GUESTS_WAITING_MAX);
         let (gossip_in, gossip) = mpsc::channel(GOSSIP_WAITING_MAX);
-        let overlay_peers = Arc::new(Mutex::new(OverlayPeers::new()));
+        let (seen_in, seen) = mpsc::channel(GUESTS_WAITING_MAX);
+        let overlay_peers = Arc::new(Mutex::new(OverlayPeers::new(seen_in)));
         let admission = Arc::new(Latest::default());
         let friends = Arc::new(Latest::default());
         let reach = Arc::new(Mutex::default());
@@ -191,6 +193,7 @@ impl RealNet {
             guests: Mutex::new(Some(guests)),
             overlay: Mutex::new(Some(overlay)),
             gossip: Mutex::new(Some(gossip)),
+            seen_strangers: Mutex::new(Some(seen)),
             overlay_peers,
             admission,
             friends,
@@ -392,6 +395,10 @@ impl Net for RealNet {
 
     fn strangers(&self) -> Vec<String> {
         self.0.overlay_peers.lock().addresses()
+    }
+
+    fn take_seen_strangers(&self) -> Option<mpsc::Receiver<String>> {
+        self.0.seen_strangers.lock().take()
     }
 
     fn set_friends(&self, friends: Vec<FriendPeers>) {

@@ -17,7 +17,7 @@
 //!    over its own rate limit has its heads ignored unread, or rejected if their format version is
 //!    unknown.
 //! 3. Gossip is lossy, so the registry also compares heads with a random known peer at intervals,
-//!    and requests the newer ones ([`head_sync`](super::head_sync)).
+//!    and with a few peers as soon as they connect. It requests the newer ones ([`head_sync`](super::head_sync)).
 //! 4. A head that is newer than the stored catalog makes a [`pull`](mod@super::pull) due. The pull gets
 //!    the origin's signed *digest* of that version, and then the ranges of entries that differ from it.
 //!    One member fetches them from the origin or from another cluster's copy, and the other members
@@ -47,7 +47,8 @@ use node_runtime::env::{Env, Gossip, GossipVerdict, Net};
 use node_services::index::{Index, IndexChange};
 use protocol_base::format::{Blob, FORMAT_VERSION, FormatError};
 use protocol_base::limits::{CATALOG_ASK_PAUSE, CATALOG_PULLS_MAX};
-use protocol_base::{ClusterId, Instant, PeerId};
+
+use protocol_base::{ClusterId, Instant, PeerId, TokenBucket};
 use protocol_federation::catalog::{
     CatalogError, CatalogRegistry, Head, HeadOutcome, RegistryLimits,
 };
@@ -71,6 +72,12 @@ const SENDERS_MAX: NonZeroUsize = NonZeroUsize::new(1_024).expect("1,024 is not 
 
 /// Head sync interval while no cluster is known.
 const INITIAL_SYNC_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A connection that is younger than this starts a head sync.
+const NEW_CONNECTION_AGE: Duration = Duration::from_secs(10);
+
+/// After a pause, this many new connections start a head sync. Then one per [`CATALOG_ASK_PAUSE`] does.
+const NEW_CONNECTION_SYNCS: u32 = 3;
 
 /// Peers contacted concurrently.
 const HEAD_SYNCS_MAX: usize = 5;
@@ -125,6 +132,7 @@ pub(crate) async fn run_registry<E: Env>(
         to_evict: Vec::new(),
         head_syncs: 0,
         friend_syncs: FriendSyncs::new(),
+        connection_syncs: TokenBucket::new(CATALOG_ASK_PAUSE * (NEW_CONNECTION_SYNCS - 1)),
         sync_at: now.after(INITIAL_SYNC_INTERVAL),
         flush_at: None,
         flush_waiters: Vec::new(),
@@ -155,6 +163,7 @@ struct RegistryTask<E: Env> {
     to_evict: Vec<ClusterId>,
     head_syncs: usize,
     friend_syncs: FriendSyncs,
+    connection_syncs: TokenBucket,
     sync_at: Instant,
     /// When to persist pending changes, if there are any.
     flush_at: Option<Instant>,
@@ -170,6 +179,7 @@ impl<E: Env> RegistryTask<E> {
         mut gossip: mpsc::Receiver<Gossip>,
         inbox: &mut mpsc::Receiver<RegistryEvent>,
     ) {
+        let mut seen = self.context.env.net().take_seen_strangers();
         loop {
             self.start_pulls();
             let can_pull = !self.is_evicting && !self.index.is_corrupt();
@@ -192,6 +202,7 @@ impl<E: Env> RegistryTask<E> {
                 }
                 () = self.index.corrupted(), if is_idle => self.repair_index().await,
                 () = self.catalogs.links.changed() => self.on_links_changed(),
+                Some(contact) = async { seen.as_mut()?.recv().await } => self.on_seen(contact),
                 gossiped = gossip.recv() => {
                     let Some(gossip) = gossiped else { return };
                     let is_open = self.context.is_open().await;
@@ -421,7 +432,6 @@ impl<E: Env> RegistryTask<E> {
         }
         let known = self.catalog_registry.known(now);
         let pause = if known.is_empty() { INITIAL_SYNC_INTERVAL } else { CATALOG_ASK_PAUSE };
-        let heads = (!known.is_empty()).then(|| self.catalog_registry.all_heads());
         self.sync_at = now.after(pause);
         let wall = self.context.env.wall();
         self.catalogs
@@ -439,6 +449,21 @@ impl<E: Env> RegistryTask<E> {
         else {
             return;
         };
+        self.start_head_sync(one);
+    }
+
+    /// Asks a peer that has just connected for the heads that this one missed while it was away.
+    fn on_seen(&mut self, contact: String) {
+        let age = peer_of(&contact).and_then(|peer| self.context.env.net().connection_age(peer));
+        if age.is_some_and(|age| age < NEW_CONNECTION_AGE)
+            && self.connection_syncs.take(self.context.env.now(), CATALOG_ASK_PAUSE)
+        {
+            self.start_head_sync(contact);
+        }
+    }
+
+    fn start_head_sync(&mut self, one: String) {
+        let now = self.context.env.now();
         // Several syncs may overlap, so that an offline peer does not block the next one.
         if self.head_syncs >= HEAD_SYNCS_MAX {
             return;
@@ -450,6 +475,8 @@ impl<E: Env> RegistryTask<E> {
             return;
         }
         self.head_syncs += 1;
+        let knows_any = !self.catalog_registry.known(now).is_empty();
+        let heads = knows_any.then(|| self.catalog_registry.all_heads());
         let env = self.context.env.clone();
         self.spawn("catalog.greet", async move {
             RegistryEvent::Heads(peer_of(&one), sync_heads(&env, one, heads).await)

@@ -11,7 +11,7 @@ use node_runtime::env::{Batch, Disk, Durability, Env, Net, SideTable};
 use protocol_base::wire::is_address;
 use tracing::debug;
 
-use super::head_sync::sync_heads;
+use super::client::probe_all;
 
 const CONTACTS_MAX: usize = 32;
 const DIALS_MAX: usize = 8;
@@ -35,7 +35,9 @@ pub(crate) async fn keep_contacts<E: Env>(env: E) {
 async fn rejoin<E: Env>(env: &E, saved: Vec<String>) {
     let mut retry_after = Duration::from_secs(2);
     while !saved.is_empty() {
-        let requests = futures::stream::iter(saved.clone()).map(|it| sync_heads(env, it, None));
+        // The registry asks the first peers that connect for their heads.
+        let requests =
+            futures::stream::iter(saved.clone()).map(|it| probe_all(env, vec![it]).count());
         requests.buffer_unordered(DIALS_MAX).count().await;
         env.sleep_until(env.now().after(retry_after)).await;
         if env.net().strangers().iter().any(|known| saved.iter().any(|it| id(it) == id(known))) {

@@ -261,6 +261,12 @@ pub trait Net: Clone + Send + Sync + 'static {
     /// [`Self::ask_guest`] takes.
     fn strangers(&self) -> Vec<String>;
 
+    /// Takes the receiver of such addresses. A peer appears when it connects, and at times while it
+    /// stays connected. Later calls return `None`.
+    fn take_seen_strangers(&self) -> Option<mpsc::Receiver<String>> {
+        None
+    }
+
     /// Replaces the friends. This peer stays connected to each, relays for their peers and may use
     /// them as relays. They get no access to the cluster's protocols.
     fn set_friends(&self, _friends: Vec<FriendPeers>) {}
