@@ -10,6 +10,9 @@ const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// The longest retry delay, whatever `Retry-After` says.
 pub(crate) const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
 
+/// An outage that the peer expects to last this long is reported at once.
+const LONG_OUTAGE: Duration = Duration::from_secs(60);
+
 /// Why a request to one endpoint failed.
 #[derive(Debug)]
 pub enum EndpointError {
@@ -25,6 +28,7 @@ impl EndpointError {
     /// Classifies an error response.
     pub(crate) fn from_response(fault: Fault) -> Self {
         match fault.kind {
+            Kind::Unavailable if fault.retry_after >= Some(LONG_OUTAGE) => Self::Final(fault),
             Kind::Busy | Kind::Unavailable | Kind::Corrupt | Kind::NotFound | Kind::Internal => {
                 Self::Response(fault)
             }

@@ -73,7 +73,12 @@ impl Endpoints {
         // one.
         let ancestors = if ancestors.len() > BLOCK_PATH_LENGTH_MAX { &[] } else { ancestors };
         let below = ancestors.iter().map(Cid::to_string).collect::<Vec<_>>().join(",");
-        let request = ApiRequest::get(format!("blocks/{cid}"), format!("get block {cid}"))
+        let whole = if let Origin::Inside(inside) = origin { inside.root() } else { origin };
+        let operation = match whole {
+            Origin::Object(name, _) => format!("read {name}"),
+            Origin::Cid | Origin::Inside(_) => format!("get block {cid}"),
+        };
+        let request = ApiRequest::get(format!("blocks/{cid}"), operation)
             .parameter_if("below", Some(below).filter(|below| !below.is_empty()));
         let request = origin.apply(request).timeout(BLOCK_TIMEOUT);
         self.with_failover(Routing::RoundRobin, async |peer| {

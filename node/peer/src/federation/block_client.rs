@@ -10,7 +10,7 @@ use futures::stream::{FuturesUnordered, StreamExt as _};
 use node_runtime::env::Env;
 use parking_lot::Mutex;
 use protocol_base::limits::{BLOCK_PATH_LENGTH_MAX, CONTENT_SOURCES_MAX};
-use protocol_base::{Cid, Codec, Fault, Kind};
+use protocol_base::{Cid, Codec, Fault, Instant, Kind};
 use protocol_federation::catalog::parts::{Addresses, BlockPath, Delivery, Outgoing, Scheduler};
 use protocol_federation::catalog::{OverlayResponse, SourceOutcome};
 use tokio::sync::{OnceCell, mpsc, oneshot};
@@ -27,6 +27,14 @@ const ROUNDS_MAX: u32 = 16;
 /// Failed rounds on the listing clusters before other providers are looked up. A timeout may be
 /// transient, and every extra provider learns which CID is wanted.
 const ROUNDS_BEFORE_LOOKUP: u32 = 2;
+
+/// How long a download goes on once every source has failed and none is alive. It looks for other
+/// providers after [`LOOKUP_AFTER`] at the latest.
+const OUTAGE_MAX: Duration = Duration::from_secs(4);
+const LOOKUP_AFTER: Duration = Duration::from_secs(1);
+
+/// When to ask again for content that nobody serves. It is so long that a client does not wait.
+const RETRY_AFTER: Duration = Duration::from_secs(60);
 
 /// Blocks on their way to the scheduler.
 const QUEUE_MAX: usize = 256;
@@ -126,26 +134,40 @@ impl<E: Env> RemoteDag<E> {
         let env = &context.env;
         let cid = block.cid();
         let mut lacking = BTreeSet::new();
-        let (started, mut failed_rounds, mut is_silent) = (env.now(), 0, false);
-        let mut looked_up = false;
+        let (mut failed_rounds, mut looked_up) = (0, false);
+        // When every source of a download failed.
+        let mut failed_at: Option<Instant> = None;
         // Once a source lacks the block, it is probably withdrawn, so offline ones get one round.
         let mut is_withdrawn = false;
         for attempt in 0..ROUNDS_MAX as usize + 2 * CONTENT_SOURCES_MAX {
             let mut from = sources.addresses(attempt > 0);
             from.retain(|peer, _| !lacking.contains(peer));
-            let is_exhausted = from.is_empty() || is_withdrawn || is_silent;
+            let give_up_at = failed_at.map(|at| at.after(OUTAGE_MAX));
+            let is_exhausted = from.is_empty() || is_withdrawn;
             if !looked_up && (is_exhausted || failed_rounds >= ROUNDS_BEFORE_LOOKUP) {
                 looked_up = true;
-                match sources.find_more_providers(context, catalogs, *root).await {
-                    Ok(()) => (is_withdrawn, is_silent) = (false, false),
-                    Err(err) => debug!(%root, %err, "no other provider found"),
+                let lookup = sources.find_more_providers(context, catalogs, *root);
+                match self.until(give_up_at, lookup).await {
+                    Some(Ok(())) => (is_withdrawn, failed_at) = (false, None),
+                    Some(Err(err)) => debug!(%root, %err, "no other provider found"),
+                    None => break,
                 }
                 continue;
             }
             if is_exhausted || failed_rounds >= ROUNDS_MAX {
                 break;
             }
-            let delivery = catalogs.block_client.attempt(env, block.clone(), from.clone()).await;
+            let deadline =
+                if looked_up { give_up_at } else { failed_at.map(|at| at.after(LOOKUP_AFTER)) };
+            let request = catalogs.block_client.attempt(env, block.clone(), from.clone());
+            let delivery = match self.until(deadline, request).await {
+                Some(delivery) => delivery,
+                None if looked_up => break,
+                None => {
+                    failed_rounds = ROUNDS_BEFORE_LOOKUP;
+                    continue;
+                }
+            };
             let stopping = || Fault::new(Kind::Unavailable, "this peer is shutting down");
             let (peer, outcome) = match delivery.ok_or_else(stopping)? {
                 Delivery::Block(peer, bytes) => {
@@ -168,24 +190,36 @@ impl<E: Env> RemoteDag<E> {
                     is_withdrawn = !lacking.is_empty() && busy.is_none();
                     let outcome = busy.map_or(SourceOutcome::Not, SourceOutcome::Busy);
                     let pause = sources.note(from.values(), outcome, failed_rounds);
-                    is_silent = sources.is_hopeless(env.now().since(started) + pause);
-                    if !is_silent {
-                        env.sleep_until(env.now().after(pause)).await;
-                    }
+                    let is_outage = sources.is_awaited && busy.is_none();
+                    failed_at = is_outage.then(|| failed_at.unwrap_or_else(|| env.now()));
+                    self.until(give_up_at, env.sleep_until(env.now().after(pause))).await;
                     continue;
                 }
             };
             sources.note(from.get(&peer), outcome, 1);
         }
-        let (kind, why) = if lacking.is_empty() {
-            (
-                Kind::Unavailable,
-                "no peer of the publishing cluster responded, and no other cluster has it; retry later",
-            )
+        Err(if lacking.is_empty() {
+            let detail = "no peer of the publishing cluster responded, and no other cluster has it; retry later";
+            Fault { retry_after: Some(RETRY_AFTER), ..Fault::new(Kind::Unavailable, detail) }
         } else {
-            (Kind::NotFound, "it was withdrawn or was never public")
-        };
-        Err(Fault::new(kind, format!("cannot fetch block {cid} of {root}: {why}")))
+            Fault::new(Kind::NotFound, "it was withdrawn or was never public")
+        })
+    }
+
+    /// Runs `task`, and abandons it if no source is alive at `deadline`.
+    async fn until<T>(
+        &self,
+        deadline: Option<Instant>,
+        task: impl Future<Output = T>,
+    ) -> Option<T> {
+        let (env, mut task) = (&self.context.env, std::pin::pin!(task));
+        let Some(deadline) = deadline else { return Some(task.await) };
+        tokio::select! {
+            biased; // a task that fails at once must not hide the deadline
+            () = env.sleep_until(deadline) => {}
+            done = &mut task => return Some(done),
+        }
+        if self.sources.is_alive(env.net()) { Some(task.await) } else { None }
     }
 }
 

@@ -26,9 +26,6 @@ use super::{Catalogs, FederationContext};
 /// lookup.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long a download waits for the first response from a cluster that is believed to be online.
-const SILENCE_MAX: Duration = Duration::from_secs(8);
-
 /// Catalog entries examined per root.
 const LISTED_MAX: usize = 64;
 
@@ -38,9 +35,9 @@ pub(super) struct SharedSources {
     sources: Arc<Mutex<Sources>>,
     /// Set once a lookup has found additional providers.
     others: Arc<OnceCell<()>>,
-    /// How long a download waits for the first response. A follow has no limit, because nobody
-    /// waits for it, and it would only go on to look up its next file.
-    silence_max: Option<Duration>,
+    /// Whether a client waits for the content. A follow keeps trying, because it would only go on to
+    /// look up its next file.
+    pub(super) is_awaited: bool,
     /// Set once any source has responded.
     has_responded: Arc<AtomicBool>,
     /// Peers that are never asked.
@@ -87,11 +84,10 @@ impl SharedSources {
         contacts.map(|contact| sources.note(contact, outcome, attempt)).max().unwrap_or_default()
     }
 
-    /// Returns whether a download that has `waited` should stop asking sources that are all silent.
-    /// Once one has responded, an outage is probably brief.
-    pub(super) fn is_hopeless(&self, waited: Duration) -> bool {
-        !self.has_responded.load(Ordering::Relaxed)
-            && self.silence_max.is_some_and(|max| waited >= max)
+    /// Returns whether a source has responded, and one is still connected. A failure is then probably brief.
+    pub(super) fn is_alive(&self, net: &impl Net) -> bool {
+        self.has_responded.load(Ordering::Relaxed)
+            && self.addresses(true).into_keys().any(|peer| net.route_to(peer).is_some())
     }
 
     /// Looks up additional providers, unless already done, and returns when one is found. A cluster
@@ -144,8 +140,7 @@ pub(super) async fn sources<E: Env>(
     listed: &[Document],
     origin: Option<ClusterId>,
 ) -> Result<SharedSources, Fault> {
-    let silence_max = origin.is_none().then_some(SILENCE_MAX);
-    let mut sources = SharedSources { silence_max, ..SharedSources::default() };
+    let sources = SharedSources { is_awaited: origin.is_none(), ..SharedSources::default() };
     let listed: Vec<ClusterId> =
         listed.iter().filter_map(|entry| Some(entry.listed?.0)).chain(origin).collect();
     let known = catalogs.known();
@@ -169,9 +164,6 @@ pub(super) async fn sources<E: Env>(
         }
     }
     if lists.iter().all(|known| known.reach == Reachability::Unreached) {
-        if !lists.is_empty() {
-            sources.silence_max = silence_max.and(Some(Duration::ZERO));
-        }
         let is_unlisted = sources.lock().is_empty();
         if is_unlisted {
             sources.find_more_providers(context, catalogs, root).await?;

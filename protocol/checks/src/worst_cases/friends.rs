@@ -3,7 +3,9 @@
 use protocol_base::PeerId;
 use protocol_base::cluster_key::PublicKey;
 use protocol_base::limits::{BUCKET_SCAN_STEP, KEY_BYTES_MAX};
-use protocol_metadata::metadata::follows::{CopyRecord, FOLLOWS_MAX, Folder, FollowCopy, FollowOp};
+use protocol_metadata::metadata::follows::{
+    CopyRecord, FOLLOWS_MAX, Folder, FollowCopy, FollowOp, Removal,
+};
 use protocol_metadata::metadata::friends::*;
 use protocol_metadata::metadata::{
     Actor, Content, ObjectName, Op, PUBLIC_FOLDER_DEPTH_MAX, PUBLIC_FOLDERS_MAX, SettingOp,
