@@ -26,6 +26,13 @@ fn catalogs_spread_through_holders_that_lie_while_their_origin_is_off() {
     assert_eq!(outcome.violations, [], "{outcome:?}");
 }
 
+#[test]
+#[ignore = "long"]
+fn mirrors_converge_beside_others_that_lie_stall_and_leave() {
+    let outcome = run(4, &Options::default()).unwrap();
+    assert_eq!(outcome.violations, [], "{outcome:?}");
+}
+
 /// Returns the status of the only remote cluster, as this peer sees it.
 fn remote_status(at: &Host) -> Option<ClusterStatus> {
     at.node().unwrap().catalogs().known().first().cloned()

@@ -35,7 +35,7 @@ const MEAN_INTERVAL_MS: u64 = 500;
 /// Checks, one second apart, within which a copy must converge. This outlasts the longest backoff.
 const CONVERGENCE_CHECKS: u32 = 300;
 
-fn file(folder: &str, number: usize) -> ObjectName {
+pub(super) fn file(folder: &str, number: usize) -> ObjectName {
     object_name(&format!("{folder}/{number}"))
 }
 
@@ -44,7 +44,7 @@ fn content(number: usize, prng: &mut Prng) -> Bytes {
     line.repeat(1 + prng.index(300).unwrap_or(0)).into()
 }
 
-fn root_of(version: &ObjectVersion) -> Option<Cid> {
+pub(super) fn root_of(version: &ObjectVersion) -> Option<Cid> {
     version.content.as_ref().map(|content| content.root)
 }
 
@@ -57,7 +57,7 @@ fn files_in(state: &dyn Source, folder: &str) -> Result<Vec<(Option<Cid>, bool)>
     (0..FILES).map(|number| describe(file(folder, number))).collect()
 }
 
-async fn add(host: &Host, follow: AddFollow) -> Option<u64> {
+pub(super) async fn add(host: &Host, follow: AddFollow) -> Option<u64> {
     call(host, async move |node| node.add_follow(actor(), new_request(node.env()), follow).await)
         .await
 }

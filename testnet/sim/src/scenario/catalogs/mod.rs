@@ -7,7 +7,7 @@
 //!
 //! With an even seed the clusters are strangers. With an odd one they also add and remove friends,
 //! change their audiences, and each follows a folder of the next. Every fourth seed, from 2, instead
-//! tests how a catalog can `spread` without its origin.
+//! tests how a catalog can `spread` without its origin, and every eighth, from 4, a `swarm` of mirrors.
 
 mod checker;
 pub mod clients;
@@ -15,6 +15,7 @@ mod follows;
 mod friends;
 mod nemesis;
 mod spread;
+mod swarm;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -29,6 +30,7 @@ use self::checker::CatalogChecker;
 use self::follows::FollowedFolder;
 use self::friends::Home;
 use self::spread::Liar;
+use self::swarm::Cheats;
 use super::cluster::Cluster;
 use super::operator;
 use super::plan::Plan;
@@ -87,19 +89,24 @@ pub fn run(seed: u64, options: &Options) -> std::io::Result<Outcome> {
 async fn simulate(world: World, seed: u64) -> Outcome {
     let mut prng = world.prng();
     let liar = (seed % 4 == 2).then(Arc::<Liar>::default);
+    let cheats = (seed % 8 == 4).then(Arc::<Cheats>::default);
     let peers: Vec<usize> = if let Some(liar) = &liar {
         world.network().set_tamperer(Arc::<Liar>::clone(liar));
         spread::PEERS.to_vec()
+    } else if let Some(cheats) = &cheats {
+        world.network().set_tamperer(Arc::<Cheats>::clone(cheats));
+        swarm::PEERS.to_vec()
     } else {
         (0..2 + prng.below(2)).map(|_| [1, 3][prng.index(2).unwrap_or(0)]).collect()
     };
     let clusters = form_clusters(&world, &mut prng, &peers).await;
-    let counts = match liar {
-        Some(liar) => {
+    let counts = match (liar, cheats) {
+        (_, Some(cheats)) => Box::pin(swarm::run(&clusters, &cheats, &mut prng)).await,
+        (Some(liar), None) => {
             world.spawn(CatalogChecker::new(&clusters).poll());
             Box::pin(spread::run(&clusters, &liar, &mut prng)).await
         }
-        None => Some(Box::pin(run_faults(&clusters, prng, !seed.is_multiple_of(2))).await),
+        (None, None) => Some(Box::pin(run_faults(&clusters, prng, !seed.is_multiple_of(2))).await),
     };
     if counts.is_none() {
         clusters[0].oracle.record_violation(Property::Heals, "a round did not end".to_owned());
