@@ -337,7 +337,7 @@ step_home() { e2e machines home alerts_arrive; }
 
 step_friends() {
     export_releases
-    e2e machines friends two_homes links relays discovery returns
+    e2e machines friends two_homes links relays discovery returns mirrors
 }
 
 step_applications() {

@@ -34,6 +34,14 @@ class Host(Namespace):
             side.ip(f"link set {device} gso_max_segs {SEGMENTS_MAX} up")
             run(*f"tc -n {side.name} qdisc add dev {device} root tbf rate {mbit}mbit burst 72k latency 50ms".split())
 
+    def limit_uplink(self, rate: str) -> None:
+        run(*f"tc -n {self.name} qdisc change dev eth0 root tbf rate {rate} burst 72k latency 50ms".split())
+
+    def bytes_sent(self) -> int:
+        """Includes the headers. Unlike a device, a queue counts those of each segment."""
+        queue = run(*f"tc -n {self.name} -json -statistics qdisc show dev eth0".split())
+        return int(json.loads(queue.stdout)[0]["bytes"])
+
 
 class LinkedPeer(Peer):
     """Its clients run on its own host, so only the traffic between peers uses its link."""
@@ -58,10 +66,7 @@ class Switch(Namespace):
             run("ip", "-n", host.name, "-batch", "-", stdin=neighbours)
 
     def bytes_sent(self) -> int:
-        """Returns the bytes that all hosts have sent, with their headers."""
-        # Unlike a device, a queue counts the headers of each segment.
-        queues = (run(*f"tc -n {it.name} -json -statistics qdisc show dev eth0".split()) for it in self.hosts)
-        return sum(json.loads(it.stdout)[0]["bytes"] for it in queues)
+        return sum(it.bytes_sent() for it in self.hosts)
 
     def tcp_rate(self) -> float:
         """Returns the payload in bytes per second that arrives in total while every host sends to all others."""

@@ -17,7 +17,7 @@ from harness.suite import SKIPPED
 from machines import cgroups
 
 GROUPS = ["acme", "https", "upgrade", "home", "alerts", "findings"]
-GROUPS += ["friends", "two_homes", "links", "relays", "discovery", "returns"]
+GROUPS += ["friends", "two_homes", "links", "relays", "discovery", "returns", "mirrors"]
 
 
 def add_arguments(parser):
@@ -54,7 +54,7 @@ def main(suite):
         raise SkipTest(f"the tests need root or user namespaces. {probe.stderr}")
     # Tests run at once, except those of friends, which each need several clusters and print timings.
     heavy = {"machines.test_friends", "machines.test_two_homes", "machines.test_relays", "machines.test_discovery"}
-    heavy.add("machines.test_returns")
+    heavy |= {"machines.test_returns", "machines.test_mirrors"}
     light = [name for name, test in suite.tests.items() if test.__module__ not in heavy]
     started = {name: start_test(suite, name) for name in light}
     for name in started | suite.tests:

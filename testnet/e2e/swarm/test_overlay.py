@@ -73,7 +73,9 @@ def test_origin_off(scope, _suite):
     ann.stop()
 
     cat.start(bootstrap_at(bob), "--catalog-budget=0")
+    start = time.monotonic()
     wait_until("cat to lose the name", lambda: not finds(cat, "gazette"), 0.5)
+    print(f"a returning cluster learnt of a withdrawal after {time.monotonic() - start:.0f} s")
     dan = Cluster(scope, bootstrap_at(cat), prefix="dan")
     wait_until("dan to find the name", partial(finds, dan, "almanac"), 0.5)
     [hit] = dan.query("search", "almanac")["hits"]
