@@ -21,13 +21,13 @@ from harness.files import REPOSITORY
 from harness.processes import run
 from harness.suite import SKIPPED, absolute_path
 
-from experiments import discovery, failure, gossip, idle, placement, stealing, throughput
+from experiments import discovery, failure, gossip, idle, mirrors, placement, stealing, throughput
 from experiments.page import render
 from experiments.results import NoResult, Result
 from experiments.runner import namespace_error, run_experiment
 from experiments.svg import draw
 
-MODULES = (discovery, placement, throughput, stealing, gossip, failure, idle)
+MODULES = (discovery, placement, throughput, stealing, gossip, mirrors, failure, idle)
 EXPERIMENTS = {module.__name__.rpartition(".")[2]: module for module in MODULES}
 # Cargo names the directory of a build after its profile.
 PROFILES = {
@@ -60,18 +60,23 @@ def parse_options() -> argparse.Namespace:
         # With three peers, each holds every block.
         return sorted(set(map(between(4, 250), text.split(","))))
 
+    def counts(text: str) -> list[int]:
+        return sorted(set(map(between(1, 100), text.split(","))))
+
     parser.add_argument("names", nargs="*", metavar="EXPERIMENT", help="the experiments to run (default: all)")
     parser.add_argument("--bin", type=absolute_path, metavar="DIR", help="run the programs in DIR, and build nothing")
     add("--output", "experiments.html", absolute_path, "the page to write", "FILE")
     parser.add_argument("--svg", nargs=2, metavar=("GRAPH", "FILE"), help="also save one graph by itself")
     add("--peers", "6,9,12", sizes, "cluster sizes; placement uses the largest, stealing and failure the middle", "N,N")
     add("--clusters", "12", between(5, 250), "clusters in gossip")
+    add("--mirrors", "1,4,8", counts, "numbers of mirrors", "N,N")
+    add("--files", "2", between(1, 1000), "files in mirrors")
     add("--blocks", "500", between(50, 10**6), "blocks stored in placement and failure")
     add("--jobs", "80", between(20, 10**5), "length of the backlog in stealing")
     add("--idle-seconds", "10", between(1, 10**5), "length of each measurement in idle")
     # On faster links, twelve unoptimised daemons would need more than two cores.
-    add("--mbit", "8", between(1, 10**5), "rate of each link in throughput, in Mbit/s")
-    add("--file-mib", "8", between(1, 4096), "size of each file in throughput, in MiB")
+    add("--mbit", "8", between(1, 10**5), "rate of each link in throughput and mirrors, in Mbit/s")
+    add("--file-mib", "8", between(1, 4096), "size of each file in throughput and mirrors, in MiB")
     add("--phases", ",".join(throughput.PHASES), lambda text: text.split(","), "phases of throughput", "A,B")
     parser.add_argument("--timeouts", choices=["lan", "wan"], help="throughput preset (default: wan below 50 Mbit/s)")
     parser.add_argument("--no-stealing", action="store_true", help="turn work stealing off in both arms of stealing")

@@ -2,12 +2,14 @@
 
 import shutil
 import time
+from argparse import Namespace
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 from tempfile import mkdtemp
+from unittest import SkipTest
 
 from harness.cluster import Cluster, Peer
 from harness.files import random_bytes
@@ -22,6 +24,13 @@ START = time.monotonic()
 
 def progress(message: str) -> None:
     print(f"  {time.monotonic() - START:4.0f} s  {message}", flush=True)
+
+
+def require_links(options: Namespace) -> None:
+    if options.namespace_error:
+        raise SkipTest(f"Links of a given rate need root or user namespaces. {options.namespace_error}")
+    if not shutil.which("tc"):
+        raise SkipTest("Links of a given rate need the program tc, from the package iproute2.")
 
 
 @contextmanager

@@ -13,6 +13,7 @@ from harness.suite import SKIPPED, Suite
 from experiments.command import EXPERIMENTS, INTERRUPTED
 
 SMALLEST = ["--peers=4", "--clusters=5", "--blocks=50", "--jobs=40", "--mbit=20", "--file-mib=4", "--idle-seconds=2"]
+SMALLEST += ["--mirrors=1,2"]
 
 
 def command(scope: Scope, binaries: Path, *arguments: str) -> list[str]:

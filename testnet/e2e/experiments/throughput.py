@@ -1,13 +1,11 @@
 """Lets every peer's client transfer a file at once over equal links, and compares the result with plain TCP."""
 
-import shutil
 import time
 from argparse import Namespace
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from http.client import HTTPException
 from io import BytesIO
-from unittest import SkipTest
 
 from harness.cluster import Peer
 from harness.files import MIB, random_bytes
@@ -15,7 +13,7 @@ from harness.links import LinkedPeer, Switch
 from harness.processes import Scope, wait_until
 from harness.segments import leaves
 
-from experiments.fixture import REPLICAS, MeasuredCluster, held_by, progress, trial
+from experiments.fixture import REPLICAS, MeasuredCluster, held_by, progress, require_links, trial
 from experiments.results import Lines, Result, by_size, column, number, ratio, span
 from experiments.usage import cpu_ms
 
@@ -146,10 +144,7 @@ class LinkedCluster(MeasuredCluster):
 
 
 def measure(options: Namespace) -> Result:
-    if options.namespace_error:
-        raise SkipTest(f"Links of a given rate need root or user namespaces. {options.namespace_error}")
-    if not shutil.which("tc"):
-        raise SkipTest("Links of a given rate need the program tc, from the package iproute2.")
+    require_links(options)
     tables: dict[str, list[Figures]] = {phase: [] for phase in PHASES if phase in options.phases}
     for size in options.peers:
         with trial(f"{size} peers on links of {options.mbit} Mbit/s") as scope:

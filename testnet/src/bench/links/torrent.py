@@ -1,6 +1,6 @@
 """A libtorrent peer that contacts only the addresses that it is given.
 
-Usage: describe FILE... | seed ADDRESS FILE... | get ADDRESS FILE DIRECTORY SOURCE...
+Usage: describe FILE... | seed ADDRESS FILE... | get|mirror ADDRESS FILE DIRECTORY SOURCE...
 """
 
 import importlib
@@ -23,7 +23,7 @@ def describe(path: Path) -> None:
 
 
 def run(address: str, files: list[str], directory: str, sources: list[str]) -> None:
-    """Prints the seconds until the files are complete. Without sources, keeps serving them."""
+    """Prints the seconds until the files are complete. Then serves them, unless it is only to `get` them."""
     off = {f"enable_{service}": False for service in ("dht", "lsd", "upnp", "natpmp")}
     addresses = {"listen_interfaces": f"{address}:{PORT}", "outgoing_interfaces": address}
     session = lt.session({**off, **addresses, "dht_bootstrap_nodes": ""})
@@ -40,7 +40,7 @@ def run(address: str, files: list[str], directory: str, sources: list[str]) -> N
             started = time.monotonic()
         time.sleep(0.02)
     print(time.monotonic() - started, flush=True)
-    if not sources:
+    if sys.argv[1] != "get":
         signal.pause()
 
 
@@ -50,7 +50,7 @@ match sys.argv[1:]:
             describe(Path(name))
     case ["seed", own, *names]:
         run(own, names, os.curdir, [])
-    case ["get", own, name, target, *seeds]:
+    case ["get" | "mirror", own, name, target, *seeds]:
         run(own, [name], target, seeds)
     case _:
         sys.exit(__doc__)
