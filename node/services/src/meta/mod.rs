@@ -42,6 +42,7 @@ mod pause;
 mod propose;
 mod quorum_probe;
 mod read;
+mod recent_scans;
 pub mod recovery;
 mod retention;
 mod role;

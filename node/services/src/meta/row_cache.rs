@@ -16,6 +16,7 @@ use parking_lot::{Mutex, MutexGuard};
 use protocol_metadata::metadata::{Source, SourceError};
 
 use super::machine::Changes;
+use super::recent_scans::RecentScans;
 use super::source::Generation;
 
 /// Cache capacity. The rows that every request reads take a few hundred bytes.
@@ -65,6 +66,7 @@ pub(super) struct CachedGeneration<'a> {
     inserts_left: Cell<usize>,
     /// For a batch of commands, the last rows that it read and could not insert.
     batch_rows: Option<RefCell<BTreeMap<Vec<u8>, Option<Bytes>>>>,
+    batch_scans: Option<RefCell<RecentScans>>,
 }
 
 impl RowCache {
@@ -114,13 +116,15 @@ impl RowCache {
             cache.rows.clear();
         }
         let inserts_left = Cell::new(INSERTS_MAX);
-        CachedGeneration { disk, rows: self, began, inserts_left, batch_rows: None }
+        let (batch_rows, batch_scans) = (None, None);
+        CachedGeneration { disk, rows: self, began, inserts_left, batch_rows, batch_scans }
     }
 
     /// Returns the reader for a batch of commands, which read some rows more than once.
     /// The state machine is the only writer, so its snapshot is current.
     pub(super) fn for_batch<'a>(&'a self, disk: &'a Generation<'a>) -> CachedGeneration<'a> {
-        CachedGeneration { batch_rows: Some(RefCell::default()), ..self.over(disk, self.epoch()) }
+        let (batch_rows, batch_scans) = (Some(RefCell::default()), Some(RefCell::default()));
+        CachedGeneration { batch_rows, batch_scans, ..self.over(disk, self.epoch()) }
     }
 
     /// Hides the rows that a write is about to change. A write that failed may begin again.
@@ -210,7 +214,15 @@ impl Source for CachedGeneration<'_> {
         until: Option<&[u8]>,
         limit: usize,
     ) -> Result<Vec<(Bytes, Bytes)>, SourceError> {
-        self.disk.scan(from, until, limit)
+        let Some(mut recent) = self.batch_scans.as_ref().map(RefCell::borrow_mut) else {
+            return self.disk.scan(from, until, limit);
+        };
+        if let Some(rows) = recent.get(from, until, limit) {
+            return Ok(rows);
+        }
+        let rows = self.disk.scan(from, until, limit)?;
+        recent.insert(from, until, limit, &rows);
+        Ok(rows)
     }
 }
 
