@@ -301,6 +301,9 @@ export interface components {
     FollowInfo: {
       cluster: string;
       cluster_id: string;
+      delete?: boolean;
+      deletions?: number;
+      equal?: boolean;
       files: number;
       from: string;
       id: string;
