@@ -72,7 +72,9 @@ impl SimNet {
     async fn transmit(&self, from: PeerId, to: PeerId, bytes: &Bytes) -> bool {
         let profile = self.network().profile(from, to);
         let (min, max) = profile.delay;
-        self.process.clock().sleep(self.network().rng().between(min, max)).await;
+        let clock = self.process.clock();
+        let queued = self.network().occupy_uplink(clock.nanos(), from, bytes.len() as u64);
+        clock.sleep(Duration::from_nanos(queued) + self.network().rng().between(min, max)).await;
         self.process.record(format_args!("guest {from} {to}"), &[bytes]);
         !self.network().rng().chance_ppm(profile.losses)
     }

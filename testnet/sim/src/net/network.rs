@@ -237,9 +237,14 @@ impl Network {
         if stream.class == Class::Control {
             return 0;
         }
+        *self.state.lock().block_bytes.entry((stream.from, stream.to)).or_default() += bytes;
+        self.occupy_uplink(now, stream.from, bytes)
+    }
+
+    /// Returns the nanoseconds until `bytes` have passed a peer's uplink.
+    pub(super) fn occupy_uplink(&self, now: u64, from: PeerId, bytes: u64) -> u64 {
         let mut state = self.state.lock();
-        *state.block_bytes.entry((stream.from, stream.to)).or_default() += bytes;
-        let Some(uplink) = state.uplinks.get_mut(&stream.from) else { return 0 };
+        let Some(uplink) = state.uplinks.get_mut(&from) else { return 0 };
         let occupied = bytes.saturating_mul(1_000_000_000) / uplink.bytes_per_second.max(1);
         uplink.free_at = uplink.free_at.max(now) + occupied;
         uplink.free_at - now
