@@ -38,11 +38,22 @@ async fn native_reads(daemon: &Daemon, file: &str, time: &str) -> Vec<String> {
     let description = daemon.admin("GET /openapi.json").expect(200).await.json();
     let tokens = daemon.admin("GET /api/v1/tokens").expect(200).await.json();
     let token = tokens["tokens"][0]["id"].as_str().unwrap();
+    daemon.put("open/old/a", "a").await;
+    daemon.admin("PUT /api/v1/buckets/open/public").expect(200).await;
+    daemon.put("open/a", "a").await;
+    let delete = json!({ "op": "delete", "folder": { "bucket": "open", "prefix": "old/" } });
+    let operation = daemon.admin("POST /api/v1/operations?wait_ms=20000").json(&delete);
+    let operation = format!("operations/{}", operation.expect(200).await.text("id"));
     let paths = description["paths"].as_object().unwrap().iter();
     // Readiness keeps reporting the lost quorum.
     let paths = paths.filter(|(path, methods)| methods.get("get").is_some() && *path != "/readyz");
     let lines = paths.map(|(path, _)| {
         let values = [
+            ("operations/{id}", operation.as_str()),
+            (
+                "/public/{bucket}/",
+                if path.ends_with('/') { "/public/open/" } else { "/public/box/" },
+            ),
             ("{bucket}", "box"),
             ("{name}", "box"),
             ("{cluster}", "ann"),

@@ -69,7 +69,9 @@ fn normalized(body: &str, names: &Names) -> String {
 /// Whether the response may differ because a name is taken or an id is in use.
 fn may_differ(probe: &Probe, is_bucket_hidden: bool) -> bool {
     let creating = ["PUT /api/v1/buckets/{name}", "PUT /api/v1/objects/{bucket}/{key}"];
-    (is_bucket_hidden && creating.contains(&probe.route.as_str()))
+    let names_tree = probe.route.ends_with("/freeze")
+        && probe.body.as_ref().is_some_and(|body| body.get("to").is_some());
+    (is_bucket_hidden && (creating.contains(&probe.route.as_str()) || names_tree))
         || probe.line.contains("$their_upload")
 }
 

@@ -119,6 +119,11 @@ fn bodies(route: &str) -> Vec<Value> {
             json!({ "held": ["$key"] }),
             json!({ "prefix": "$key", "held": ["$key"] }),
         ],
+        "POST freeze" => {
+            let theirs = json!({ "bucket": "$bucket", "prefix": "$key/" });
+            let mine = json!({ "bucket": "mine", "prefix": "" });
+            vec![json!({ "folder": theirs }), json!({ "folder": mine, "to": "$bucket/$key" })]
+        }
         "POST operations" => {
             let theirs = json!({ "bucket": "$bucket", "prefix": "$key/" });
             let mine = json!({ "bucket": "mine", "prefix": "" });
