@@ -62,7 +62,7 @@ fn a_playlist_that_is_disguised_as_a_video_is_not_followed() {
             format!("#EXTM3U\n#EXT-X-TARGETDURATION:1\n#EXTINF:1,\n{target}\n#EXT-X-ENDLIST\n");
         assert!(refusal(&daemon, playlist.as_bytes(), 400).contains("not a JPEG"));
         // This prefix passes for the first box of an MP4 file.
-        let disguised = format!("#EXTfree\n{playlist}");
+        let disguised = format!("#EXTmoov\n{playlist}");
         assert!(refusal(&daemon, disguised.as_bytes(), 400).contains("corrupt"));
     }
     listener.set_nonblocking(true).unwrap();
