@@ -1,5 +1,6 @@
 //! A cluster and journals in memory. Each request takes a random time, and may fail before or after it takes effect.
 
+use protocol_api::MergeRule;
 use std::cell::{Cell, RefCell, RefMut};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -384,8 +385,9 @@ impl Cluster for Link {
         self.request(|world| world.rename(from, source, to, replaces)).await
     }
 
-    async fn move_folder(&self, from: &str, to: &str) -> Result<MovedFolder> {
+    async fn move_folder(&self, from: &str, to: &str, merge: MergeRule) -> Result<MovedFolder> {
         self.request(|world| {
+            assert_eq!(merge, MergeRule::Never, "only an earlier version journals a move");
             let objects = world.objects.borrow().clone();
             if objects.keys().any(|path| path.starts_with(to) && path != to) {
                 return Err(Errno::NOTEMPTY.into());

@@ -372,13 +372,13 @@ impl Cluster for Remote {
         Ok(self.entry_of(&to, &labelled.unwrap_or(moved))?)
     }
 
-    async fn move_folder(&self, from: &str, to: &str) -> Result<MovedFolder> {
+    async fn move_folder(&self, from: &str, to: &str, merge: MergeRule) -> Result<MovedFolder> {
         let [folder, new] = [from, to].map(|path| {
             let Name { bucket, key } = self.name(path);
             FolderName { bucket, prefix: key }
         });
         let (what, prefix) = (format!("move {from} to {to}"), folder.prefix.clone());
-        let body = OperationRequest::Move { folder, to: new, merge: MergeRule::Never, owner: None };
+        let body = OperationRequest::Move { folder, to: new, merge, owner: None };
         let mut report: FolderOperation = match self.link.send(&begin_request(&body, &what)).await {
             // The folder has only files that were never sent, or another client has emptied it.
             Err(error) if error.is(Kind::NotFound) => return Ok(MovedFolder::default()),

@@ -87,7 +87,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
     /// Retries the work that has failed, in this mount or an earlier one. An outage ends the attempt.
     pub(crate) async fn retry(&self) -> Result<()> {
         self.checkpoint();
-        let mut result: Result<()> = Ok(());
+        let mut result = self.finish_moves().await;
         let nodes = self.nodes.borrow().at("");
         for ino in nodes {
             let is_due = self.node(ino).is_ok_and(|node| node.draft.is_some() && node.writers == 0);

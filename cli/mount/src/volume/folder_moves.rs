@@ -1,13 +1,34 @@
 //! Renames a folder with one request. The cluster finishes the move even if the response is lost, and
 //! this mount then learns of it as it does of another client's.
 
+use protocol_api::MergeRule;
 use rustix::io::Errno;
 
 use super::Volume;
-use super::sides::{Cluster, Computer, MovedFolder};
+use super::sides::{Cluster, Computer, FolderMove, MovedFolder};
 use crate::error::Result;
 
 impl<C: Cluster, L: Computer> Volume<C, L> {
+    /// Moves the rest of each folder whose rename an earlier version left in the journal.
+    pub(super) async fn finish_moves(&self) -> Result<()> {
+        while let Some(FolderMove { id, from, to }) = self.first_unfinished_move() {
+            let moved = match self.cluster.move_folder(&from, &to, MergeRule::Keep).await {
+                Err(error) if error.is_outage() => return Err(error),
+                moved => moved.and_then(|it| it.refusal.map_or(Ok(()), Err)),
+            };
+            if let Err(error) = moved {
+                self.computer.warn(format!("{from} has moved to {to} only in part: {error}"));
+            }
+            self.computer.remove_record(id);
+            self.unfinished_moves.borrow_mut().retain(|it| it.id != id);
+        }
+        Ok(())
+    }
+
+    fn first_unfinished_move(&self) -> Option<FolderMove> {
+        self.unfinished_moves.borrow().first().cloned()
+    }
+
     pub(super) async fn rename_folder(&self, from: String, to: String) -> Result<()> {
         self.require_empty(&to)?;
         let longest = self.listing().below(&from).map(|(path, _)| path.len() - from.len()).max();
@@ -17,7 +38,8 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         self.delete(&to, |_| true).await?;
         self.unlink_nodes(&to);
         self.seen.borrow_mut().copy_folder(&from, &to);
-        let MovedFolder { files, refusal } = self.cluster.move_folder(&from, &to).await?;
+        let MovedFolder { files, refusal } =
+            self.cluster.move_folder(&from, &to, MergeRule::Never).await?;
         let new_path = |path: &str| path.replacen(&from, &to, 1);
         for (path, entry) in &files {
             self.note_move(path, &new_path(path), *entry);

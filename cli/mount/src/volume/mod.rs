@@ -77,6 +77,7 @@ pub(crate) struct Volume<C, L> {
     /// The files and folders that are kept for reading offline, without a final slash.
     pub(crate) kept: Vec<String>,
     seen: RefCell<Seen>,
+    unfinished_moves: RefCell<Vec<FolderMove>>,
     /// The thread and path of each `open` that the kernel is about to repeat.
     reopening: RefCell<BTreeSet<(u32, String)>>,
     /// The root has no marker of its own, so its attributes last only as long as the mount.
@@ -96,7 +97,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
     pub(crate) fn new(cluster: C, computer: L, records: Vec<Record>) -> Self {
         let mut nodes = Nodes::default();
         let (mut streams, mut held) = (Streams::default(), BTreeSet::new());
-        let mut used_uploads = Vec::new();
+        let (mut used_uploads, mut moves) = (Vec::new(), Vec::new());
         for record in records {
             match record {
                 Record::Draft(unsent) => {
@@ -114,12 +115,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
                     streams.files.get_mut().extend(upload.is_some().then_some(ino));
                     used_uploads.extend(upload);
                 }
-                Record::Move(FolderMove { id, from, to }) => {
-                    computer.warn(format!(
-                        "{from} may have moved to {to} only in part; `shoal mv -r --merge` moves the rest"
-                    ));
-                    computer.remove_record(id);
-                }
+                Record::Move(unfinished) => moves.push(unfinished),
                 Record::Upload(upload) => streams.unused.get_mut().push(upload),
             }
         }
@@ -137,6 +133,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
             held: RefCell::new(held),
             kept: Vec::new(),
             seen: RefCell::default(),
+            unfinished_moves: RefCell::new(moves),
             reopening: RefCell::default(),
             refreshes_begun: Cell::new(0),
             refreshed: Mutex::new((0, Ok(()))),

@@ -1,5 +1,6 @@
 //! What a volume needs from the cluster and from its computer. The model test implements both in memory.
 
+use protocol_api::MergeRule;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -120,8 +121,8 @@ pub(crate) trait Cluster: Uploads {
         purpose: Purpose,
     ) -> Result<Entry>;
 
-    /// Moves a folder to a path without files, and then its shares and links.
-    async fn move_folder(&self, from: &str, to: &str) -> Result<MovedFolder>;
+    /// Moves a folder, and then its shares and links.
+    async fn move_folder(&self, from: &str, to: &str, merge: MergeRule) -> Result<MovedFolder>;
 
     async fn delete(&self, path: &str, entry: &Entry) -> Result<()>;
 
@@ -135,7 +136,7 @@ pub(crate) trait Cluster: Uploads {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Record {
     Draft(Box<Unsent>),
-    /// A rename that an earlier version left unfinished. Only the user can finish it.
+    /// A rename that an earlier version left unfinished.
     Move(FolderMove),
     /// An upload to end, unless a draft uses it.
     Upload(Upload),
