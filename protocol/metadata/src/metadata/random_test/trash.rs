@@ -67,7 +67,7 @@ pub(super) fn check(world: &World) {
     }
     let expiring: BTreeSet<Vec<u8>> = section(5).map(|key| rows::expiring(&key).to_vec()).collect();
     let former_keys = world.map.keys().filter(|key| key.starts_with(&[keys::table::FILE, 9]));
-    let records = [3, 4, 6, 7, 10, 11]
+    let records = [3, 4, 6, 7, 10, 11, 12, 13]
         .into_iter()
         .flat_map(section)
         .chain(former_keys.map(|key| key.to_vec()));
