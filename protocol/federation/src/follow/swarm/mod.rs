@@ -9,7 +9,7 @@
 //!    each waits for those before it, so two rarely ask for the same one.
 //!
 //! Nothing that a mirror says is trusted. The caller verifies every block, and each wait ends after
-//! [`Swarm::patience`]. A mirror that fails is left alone for longer each time.
+//! [`Swarm::timeout`]. A mirror that fails is left alone for longer each time.
 
 mod mirror;
 #[cfg(test)]
@@ -40,8 +40,8 @@ const OFFERED_MAX: usize = 1 << 18;
 
 /// How long a mirror waits for each one that ranks before it to request a block.
 const TURN: Duration = Duration::from_secs(2);
-const PATIENCE_MIN: Duration = Duration::from_secs(5);
-const PATIENCE_MAX: Duration = Duration::from_secs(60);
+const TIMEOUT_MIN: Duration = Duration::from_secs(5);
+const TIMEOUT_MAX: Duration = Duration::from_secs(60);
 
 /// Who is asked for a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -261,7 +261,7 @@ impl<T: Clone> Swarm<T> {
 
     /// Records the end of a request. Returns whether a mirror may still deliver the block.
     pub fn on_attempt(&mut self, id: u64, supplier: Supplier, end: Attempt, now: Instant) -> bool {
-        let patience = self.patience();
+        let timeout = self.timeout();
         let Some(want) = self.wants.get_mut(&id) else { return false };
         let started = want.requests.remove(&supplier).unwrap_or(now);
         match supplier {
@@ -276,9 +276,9 @@ impl<T: Clone> Swarm<T> {
         }
         if end == Attempt::Verified {
             want.is_delivered = true;
-            self.block_time = (self.block_time * 7 + now.since(started).min(PATIENCE_MAX)) / 8;
+            self.block_time = (self.block_time * 7 + now.since(started).min(TIMEOUT_MAX)) / 8;
             let overtaken = core::mem::take(&mut want.requests).into_iter();
-            for (slow, _) in overtaken.filter(|(_, at)| now.since(*at) >= patience) {
+            for (slow, _) in overtaken.filter(|(_, at)| now.since(*at) >= timeout) {
                 match slow {
                     Supplier::Origin => self.is_origin_silent = true,
                     Supplier::Mirror(peer) => {
@@ -291,8 +291,8 @@ impl<T: Clone> Swarm<T> {
     }
 
     /// How long a request, or the wait for another mirror, may take before someone else is asked.
-    fn patience(&self) -> Duration {
-        (self.block_time * 3).clamp(PATIENCE_MIN, PATIENCE_MAX)
+    fn timeout(&self) -> Duration {
+        (self.block_time * 3).clamp(TIMEOUT_MIN, TIMEOUT_MAX)
     }
 
     /// Returns the requests to send. Call it after every change, and periodically while blocks are wanted.
@@ -350,7 +350,7 @@ impl<T: Clone> Swarm<T> {
 
     fn needs_request(&self, want: &Want<T>, now: Instant) -> bool {
         let is_slow = |(supplier, at): (&Supplier, &Instant)| {
-            now.since(*at) >= self.patience()
+            now.since(*at) >= self.timeout()
                 || (*supplier == Supplier::Origin && self.is_origin_silent)
         };
         !want.is_delivered
@@ -361,7 +361,7 @@ impl<T: Clone> Swarm<T> {
     /// Returns `None` while the origin should not be asked for a leaf.
     fn urgency(&self, id: u64, want: &Want<T>, now: Instant) -> Option<Urgency> {
         let overdue = |at: Option<Instant>| {
-            at.filter(|at| now.since(*at) >= self.patience()).map(|_| Urgency::Overdue(id))
+            at.filter(|at| now.since(*at) >= self.timeout()).map(|_| Urgency::Overdue(id))
         };
         let age = now.since(want.since);
         if !want.requests.is_empty() {
@@ -380,7 +380,7 @@ impl<T: Clone> Swarm<T> {
             0 => Some(Urgency::Own(id)),
             rank => {
                 let turn = TURN.saturating_mul(u32::try_from(rank).unwrap_or(u32::MAX));
-                (age >= turn.min(self.patience())).then_some(Urgency::Spare(rank, Reverse(id)))
+                (age >= turn.min(self.timeout())).then_some(Urgency::Spare(rank, Reverse(id)))
             }
         }
     }

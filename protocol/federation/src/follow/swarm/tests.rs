@@ -80,7 +80,7 @@ fn a_lying_mirror_delays_the_others_only_briefly() {
         (BlockState::Missing, None),
     ] {
         let (_, time) = run(2, Some(liar));
-        assert!(time <= alone + PATIENCE_MIN + TURN, "{liar:?}: {time:?} instead of {alone:?}");
+        assert!(time <= alone + TIMEOUT_MIN + TURN, "{liar:?}: {time:?} instead of {alone:?}");
     }
 }
 
